@@ -491,18 +491,8 @@ impl Chassis {
         bridge_ready: bool,
         problems: &mut BTreeSet<String>,
     ) -> Facts {
-        let external_ids = self
-            .rows
-            .open_vswitch
-            .values()
-            .next()
-            .map(|row| &row.external_ids);
-        let external_id = |key| {
-            external_ids
-                .and_then(|ids| ids.get(key))
-                .map(String::as_str)
-        };
-        let underlay_mtu = match external_id(keys::UNDERLAY_MTU).map(str::parse::<u16>) {
+        let mtu = self.rows.external_id(keys::UNDERLAY_MTU);
+        let underlay_mtu = match mtu.map(str::parse::<u16>) {
             Some(Ok(mtu)) if mtu >= SMALLEST_MTU => mtu,
             None => DEFAULT_MTU,
             Some(_) => {
@@ -517,7 +507,7 @@ impl Chassis {
         plugs.extend(mirror::sinks(&self.rows));
         let encap_ip = encap_ip(&self.rows, &self.configuration, problems);
         Facts {
-            system_id: external_id(keys::SYSTEM_ID).map(Arc::from),
+            system_id: self.rows.external_id(keys::SYSTEM_ID).map(Arc::from),
             bridge_ready,
             encap_ip,
             tunnel,
@@ -539,7 +529,7 @@ fn encap_ip(
     if configuration.encap_ip.is_some() {
         return configuration.encap_ip;
     }
-    let external_ids = &rows.open_vswitch.values().next()?.external_ids;
+    let external_ids = &rows.root()?.external_ids;
     if let Some(kinds) = external_ids.get(keys::OVN_ENCAP_TYPE)
         && !kinds.split(',').any(|kind| kind.trim() == "geneve")
     {
@@ -556,11 +546,8 @@ fn encap_ip(
         return None;
     };
     // OVN allows a list, and uses the first address by default.
-    let parsed = text
-        .split(',')
-        .next()
-        .map(str::trim)
-        .and_then(|first| first.parse().ok());
+    let first = text.split(',').next();
+    let parsed = first.and_then(|first| first.trim().parse().ok());
     if parsed.is_none() {
         problems.insert(format!(
             "Open_vSwitch: external_ids:{} \"{text}\" is not an IP address",

@@ -1,6 +1,6 @@
 //! Changes single keys of `external_ids`, and leaves those of other writers.
 
-use weft_ovsdb::{Atom, Condition, Datum, Mutation, Mutator, Operation};
+use weft_ovsdb::{Atom, Condition, Datum, Function, Mutation, Mutator, Operation};
 
 /// Returns the operation that gives keys these values. `None` removes a key.
 pub(crate) fn set_keys(
@@ -14,11 +14,7 @@ pub(crate) fn set_keys(
         fresh.extend(value.map(|it| (key.clone(), Atom::from(it.as_ref()))));
         stale.push(key);
     }
-    let mutation = |mutator, value| Mutation {
-        column: "external_ids".into(),
-        mutator,
-        value,
-    };
+    let mutation = |mutator, value: Datum| Mutation::new(EXTERNAL_IDS, mutator, value);
     Operation::Mutate {
         table: table.into(),
         conditions,
@@ -29,3 +25,16 @@ pub(crate) fn set_keys(
         ],
     }
 }
+
+/// Returns the condition that a key has this value.
+pub(crate) fn includes(key: &str, value: &str) -> Condition {
+    Condition::new(EXTERNAL_IDS, Function::Includes, pair(key, value))
+}
+
+/// Returns a map with one entry.
+pub(crate) fn pair(key: &str, value: &str) -> Datum {
+    let pair = (Atom::from(key), Atom::from(value));
+    Datum::Map([pair].into_iter().collect())
+}
+
+pub(crate) const EXTERNAL_IDS: &str = "external_ids";

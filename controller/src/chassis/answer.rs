@@ -10,9 +10,11 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_ovsdb::{Atom, Condition, Datum, Function, Operation};
+use weft_ovsdb::{Condition, Operation};
 use weft_schema::vswitch::Interface;
 use weft_schema::{Table, keys};
+
+use crate::external_ids::{includes, set_keys};
 
 /// Configuration of an interface, according to its logical switch port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,26 +61,8 @@ impl Answer {
 
     /// Returns a hash of all fields.
     pub(crate) fn digest(&self) -> u64 {
-        let Answer {
-            port,
-            mac,
-            addresses,
-            gateways,
-            further,
-            peers,
-            mtu,
-            installed_ms,
-        } = self;
-        digest((
-            port,
-            mac,
-            addresses,
-            gateways,
-            further,
-            peers,
-            mtu,
-            installed_ms,
-        ))
+        let networks = (&self.addresses, &self.gateways, &self.further, &self.peers);
+        digest((&self.port, &self.mac, networks, self.mtu, self.installed_ms))
     }
 }
 
@@ -149,19 +133,10 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
 
 /// Returns the operation that sets and removes keys of an interface, if it still claims `port`.
 fn mutation(row: Uuid, port: &str, wanted: &[(&str, String)], emptied: Vec<&str>) -> Operation {
-    let claim = [(Atom::from(keys::IFACE_ID), Atom::from(port))];
-    let still_claims = Condition {
-        column: "external_ids".into(),
-        function: Function::Includes,
-        value: Datum::Map(claim.into_iter().collect()),
-    };
+    let conditions = vec![Condition::uuid(row), includes(keys::IFACE_ID, port)];
     let wanted = wanted.iter().map(|(key, value)| (*key, Some(value)));
     let all = wanted.chain(emptied.into_iter().map(|key| (key, None)));
-    crate::external_ids::set_keys(
-        Interface::NAME,
-        vec![Condition::uuid(row), still_claims],
-        all,
-    )
+    set_keys(Interface::NAME, conditions, all)
 }
 
 /// The keys of `external_ids` that answers have.
@@ -178,6 +153,8 @@ const KEYS: [&str; 8] = [
 
 #[cfg(test)]
 mod tests {
+    use weft_ovsdb::{Atom, Datum};
+
     use super::*;
 
     #[test]

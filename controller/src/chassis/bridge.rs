@@ -13,17 +13,17 @@
 //! Must not: change the datapath type of an existing bridge, unless the node's set-up names one. A
 //! change closes and reopens all ports.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use uuid::Uuid;
 use weft_compiler::Ofport;
 use weft_ovsdb::Operation;
 use weft_schema::internal::encryption::GUARD;
-use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
-use weft_schema::{RowId, Table};
+use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, Port};
+use weft_schema::{RowId, Table, keys};
 use weft_stream::{OPENFLOW_PORT, Passive, Remote};
 
-use super::rows::TUNNEL_NAME;
+use super::rows::{TUNNEL_NAME, datapath_name, new_port, with_comment};
 use super::{Configuration, Rows, encap_ip, host, ofport};
 use crate::nodes::ControllerTarget;
 
@@ -49,7 +49,7 @@ pub(super) fn plan(
         tunnel: None,
     };
     // ovs-vswitchd creates this row at its first start. A bridge needs it.
-    let Some(open_vswitch) = rows.open_vswitch.values().next() else {
+    let Some(open_vswitch) = rows.root() else {
         problems.insert(
             "the database has no Open_vSwitch row; start ovs-vswitchd on the node".to_owned(),
         );
@@ -71,17 +71,12 @@ pub(super) fn plan(
         Some(bridge) => bridge.clone(),
         None => builder.new_bridge(&plan.bridge_name),
     };
-    builder.configure(&mut wanted, open_vswitch);
+    builder.configure(&mut wanted);
     builder.set_controllers(&mut wanted, problems);
     let local_ip = encap_ip(rows, configuration, &mut BTreeSet::new());
     let local_ip = local_ip.map(|ip| ip.to_string());
-    let is_ours =
-        |interface: &Interface| interface.name == TUNNEL_NAME && rows.is_attached(&interface.uuid);
-    match rows
-        .interfaces
-        .values()
-        .find(|interface| is_ours(interface))
-    {
+    let is_ours = |it: &&Interface| it.name == TUNNEL_NAME && rows.is_attached(&it.uuid);
+    match rows.interfaces.values().find(is_ours) {
         Some(interface) => {
             plan.tunnel = interface.ofport.and_then(ofport);
             let mut repaired = interface.clone();
@@ -89,14 +84,9 @@ pub(super) fn plan(
             builder.operations.extend(repaired.update_from(interface));
         }
         None => {
-            let uuid = RowId::<Interface>::derived(TUNNEL_NAME).uuid();
-            let mut interface = Interface {
-                uuid,
-                name: TUNNEL_NAME.to_owned(),
-                ..Interface::default()
-            };
+            let (port, mut interface) = new_port(TUNNEL_NAME);
             builder.configure_tunnel(&mut interface, local_ip);
-            wanted.ports.push(builder.new_port(&interface));
+            builder.add_port(&mut wanted, &port, &interface);
         }
     }
     match known {
@@ -110,13 +100,8 @@ pub(super) fn plan(
                 .extend(with_bridge.update_from(open_vswitch));
         }
     }
-    if !builder.operations.is_empty() {
-        builder.operations.push(Operation::Comment(format!(
-            "weft: configure {}",
-            plan.bridge_name
-        )));
-    }
-    plan.operations = builder.operations;
+    let comment = format!("weft: configure {}", plan.bridge_name);
+    plan.operations = with_comment(builder.operations, &comment);
     plan
 }
 
@@ -164,35 +149,19 @@ impl Builder<'_> {
         bridge.protocols = ["OpenFlow10", "OpenFlow13", "OpenFlow15"]
             .map(str::to_owned)
             .into();
-        let others = self.rows.bridges.values();
-        bridge.datapath_type =
-            default_datapath_type(self.rows.open_vswitch.values().next(), others);
-        let uuid = RowId::<Interface>::derived(name).uuid();
-        let kind = "internal".to_owned();
-        let local = Interface {
-            uuid,
-            name: name.to_owned(),
-            kind,
-            ..Interface::default()
-        };
-        bridge.ports.push(self.new_port(&local));
+        bridge.datapath_type = default_datapath_type(self.rows).to_owned();
+        let (port, mut local) = new_port(name);
+        local.kind = "internal".to_owned();
+        self.add_port(&mut bridge, &port, &local);
         bridge
     }
 
-    fn new_port(&mut self, interface: &Interface) -> Uuid {
-        let uuid = RowId::<Port>::derived(&interface.name).uuid();
-        let port = Port {
-            uuid,
-            name: interface.name.clone(),
-            interfaces: vec![interface.uuid],
-            ..Port::default()
-        };
-        self.operations.push(interface.insert());
-        self.operations.push(port.insert());
-        uuid
+    fn add_port(&mut self, bridge: &mut Bridge, port: &Port, interface: &Interface) {
+        self.operations.extend([interface.insert(), port.insert()]);
+        bridge.ports.push(port.uuid);
     }
 
-    fn configure(&mut self, bridge: &mut Bridge, open_vswitch: &OpenVSwitch) {
+    fn configure(&mut self, bridge: &mut Bridge) {
         bridge.fail_mode = Some("secure".to_owned());
         // An empty set means all versions that Open vSwitch supports.
         if !bridge.protocols.is_empty() {
@@ -201,18 +170,10 @@ impl Builder<'_> {
         bridge
             .other_config
             .insert("disable-in-band".to_owned(), "true".to_owned());
-        if let Some(kind) = open_vswitch.external_ids.get(DATAPATH_TYPE) {
-            // "system" is another name of the default.
-            let same = |kind: &str| {
-                if kind == "system" {
-                    String::new()
-                } else {
-                    kind.to_owned()
-                }
-            };
-            if same(&bridge.datapath_type) != same(kind) {
-                bridge.datapath_type.clone_from(kind);
-            }
+        if let Some(kind) = self.rows.external_id(keys::OVN_BRIDGE_DATAPATH_TYPE)
+            && datapath_name(&bridge.datapath_type) != datapath_name(kind)
+        {
+            kind.clone_into(&mut bridge.datapath_type);
         }
         if self.configuration.prefix_tables.is_empty() {
             return;
@@ -228,25 +189,18 @@ impl Builder<'_> {
                 self.operations.extend(repaired.update_from(known));
             }
             None => {
-                let name = Some(FLOW_TABLE_NAME.to_owned());
-                self.operations.push(
-                    FlowTable {
-                        uuid,
-                        name,
-                        prefixes,
-                        ..FlowTable::default()
-                    }
-                    .insert(),
-                );
+                let table = FlowTable {
+                    uuid,
+                    name: Some(FLOW_TABLE_NAME.to_owned()),
+                    prefixes,
+                    ..FlowTable::default()
+                };
+                self.operations.push(table.insert());
             }
         }
-        let tables: BTreeMap<i64, Uuid> = self
-            .configuration
-            .prefix_tables
-            .iter()
-            .map(|table| (i64::from(*table), uuid))
-            .collect();
-        bridge.flow_tables.extend(tables);
+        for table in &self.configuration.prefix_tables {
+            bridge.flow_tables.insert(i64::from(*table), uuid);
+        }
     }
 
     /// Adds or replaces weft's `Controller` rows. Rows of other programs stay, and one with the
@@ -343,13 +297,11 @@ fn missing_listener(
     known: &[&Controller],
     problems: &mut BTreeSet<String>,
 ) -> Vec<String> {
-    let is_on_port = |row: &&&Controller| {
-        Listener::of(&row.target).is_some_and(|listener| listener.port == port)
-    };
+    let is_on_port = |row: &&&Controller| listener(&row.target).is_some_and(|it| it.1 == port);
     let Some(row) = known.iter().find(is_on_port) else {
         return vec![wanted.to_owned()];
     };
-    if Listener::of(&row.target) != Listener::of(wanted) {
+    if listener(&row.target) != listener(wanted) {
         problems.insert(format!(
             "bridge {bridge} listens on {}, but {wanted} is needed; delete this Controller row with ovs-vsctl, or \
              set another openflow address for the node in the nodes file",
@@ -386,45 +338,28 @@ fn missing_addresses(
     wanted.into_iter().filter(is_missing).collect()
 }
 
-/// Port and protocol of a listener.
-#[derive(PartialEq, Eq)]
-struct Listener {
-    is_secure: bool,
-    port: u16,
-}
-
-impl Listener {
-    /// Returns `None` for a unix socket, and for a target that the switch connects to.
-    fn of(target: &str) -> Option<Listener> {
-        match target.parse() {
-            Ok(Passive::Tcp { port, .. }) => Some(Listener {
-                is_secure: false,
-                port,
-            }),
-            Ok(Passive::Ssl { port, .. }) => Some(Listener {
-                is_secure: true,
-                port,
-            }),
-            _ => None,
-        }
+/// Returns protocol and port of a listener. `None` for a unix socket, and for a target that the
+/// switch connects to.
+fn listener(target: &str) -> Option<(&'static str, u16)> {
+    match target.parse() {
+        Ok(Passive::Tcp { port, .. }) => Some(("tcp", port)),
+        Ok(Passive::Ssl { port, .. }) => Some(("ssl", port)),
+        _ => None,
     }
 }
 
 /// Returns `netdev` if Open vSwitch supports no other datapath, or if all other bridges use it.
 /// Otherwise returns the default, the kernel's.
-fn default_datapath_type<'a>(
-    open_vswitch: Option<&OpenVSwitch>,
-    mut others: impl Iterator<Item = &'a Bridge> + Clone,
-) -> String {
-    let offered = open_vswitch.map(|row| &row.datapath_types);
+fn default_datapath_type(rows: &Rows) -> &'static str {
+    let offered = rows.root().map(|row| &row.datapath_types);
     let no_kernel =
         offered.is_some_and(|types| types.contains("netdev") && !types.contains("system"));
+    let mut others = rows.bridges.values();
     let others_in_userspace =
-        others.clone().next().is_some() && others.all(|bridge| bridge.datapath_type == "netdev");
-    if no_kernel || others_in_userspace {
-        "netdev".to_owned()
-    } else {
-        String::new()
+        !rows.bridges.is_empty() && others.all(|bridge| bridge.datapath_type == "netdev");
+    match no_kernel || others_in_userspace {
+        true => "netdev",
+        false => "",
     }
 }
 
@@ -432,5 +367,3 @@ const FLOW_TABLE_NAME: &str = "weft";
 /// Fields with a prefix lookup. Open vSwitch 3.1 supports three fields at most, and by default only
 /// those of IPv4.
 const PREFIXES: [&str; 3] = ["ip_dst", "ip_src", "ipv6_dst"];
-/// Key in `Open_vSwitch.external_ids`, defined by OVN: datapath type of the integration bridge.
-const DATAPATH_TYPE: &str = "ovn-bridge-datapath-type";

@@ -18,11 +18,12 @@ use weft_compiler::internal::GUARD_OFPORT;
 use weft_inspect::internal::Fault;
 use weft_ovsdb::Operation;
 use weft_schema::internal::encryption::{GUARD, STEP, Step};
-use weft_schema::vswitch::{Interface, Port};
-use weft_schema::{RowId, Table, keys};
+use weft_schema::vswitch::Port;
+use weft_schema::{Table, keys};
 
 use super::Rows;
 use super::patch::{interface_of, ports_of};
+use super::rows::{datapath_name, new_port};
 
 /// What a node's database shows about encryption.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,8 +49,7 @@ pub(super) fn plan(
     step: Option<Step>,
     faults: &mut BTreeSet<Fault>,
 ) -> Vec<Operation> {
-    let root = rows.open_vswitch.values().next();
-    let Some((root, bridge)) = root.zip(rows.bridge(rows.integration_name())) else {
+    let Some((root, bridge)) = rows.root().zip(rows.bridge(rows.integration_name())) else {
         return Vec::new();
     };
     let mut operations = Vec::new();
@@ -65,7 +65,7 @@ pub(super) fn plan(
     // The datapath that the bridge is about to get counts too.
     let next = root.external_ids.get(keys::OVN_BRIDGE_DATAPATH_TYPE);
     let mut datapaths = next.into_iter().chain([&bridge.datapath_type]);
-    let is_kernel = datapaths.all(|it| matches!(it.as_str(), "" | "system"));
+    let is_kernel = datapaths.all(|it| datapath_name(it) == "system");
     if is_on && !is_kernel {
         let text = "the userspace datapath of Open vSwitch cannot encrypt; give the node the kernel's datapath, or switch encryption off";
         faults.insert(Fault::Encryption(text.to_owned()));
@@ -88,18 +88,8 @@ pub(super) fn plan(
         // A former integration bridge has to lose the port first.
         (None, true) if rows.ports.values().any(|port| port.name == GUARD) => {}
         (None, true) => {
-            let interface = Interface {
-                uuid: RowId::<Interface>::derived(GUARD).uuid(),
-                name: GUARD.to_owned(),
-                ofport_request: requested,
-                ..Interface::default()
-            };
-            let port = Port {
-                uuid: RowId::<Port>::derived(GUARD).uuid(),
-                name: GUARD.to_owned(),
-                interfaces: vec![interface.uuid],
-                ..Port::default()
-            };
+            let (port, mut interface) = new_port(GUARD);
+            interface.ofport_request = requested;
             let mut wanted = bridge.clone();
             wanted.ports.push(port.uuid);
             operations.extend([interface.insert(), port.insert()]);
@@ -110,9 +100,7 @@ pub(super) fn plan(
 }
 
 fn recorded(rows: &Rows) -> Step {
-    let root = rows.open_vswitch.values().next();
-    let word = root.and_then(|root| root.external_ids.get(STEP));
-    word.map_or(Step::Plain, |word| Step::of(word))
+    rows.external_id(STEP).map_or(Step::Plain, Step::of)
 }
 
 fn guard(rows: &Rows) -> Option<&Port> {

@@ -12,11 +12,12 @@
 
 use std::collections::BTreeSet;
 
-use weft_ovsdb::{Atom, Condition, Datum, Function, Mutation, Mutator, Operation, Until};
+use weft_ovsdb::{Condition, Mutation, Mutator, Operation, Until};
 use weft_schema::vswitch::OpenVSwitch;
 use weft_schema::{Table, keys};
 
 use super::Rows;
+use crate::external_ids::{EXTERNAL_IDS, includes, pair};
 
 /// Whether this controller may write to a node's database.
 #[derive(Debug, PartialEq)]
@@ -32,8 +33,7 @@ pub(super) enum Fence {
 /// Returns whether a newer version of weft has written a format to the node that this version does
 /// not know.
 pub(super) fn is_newer(rows: &Rows, problems: &mut BTreeSet<String>) -> bool {
-    let root = rows.open_vswitch.values().next();
-    let text = root.and_then(|root| root.external_ids.get(keys::FORMAT));
+    let text = rows.external_id(keys::FORMAT);
     let found = text.and_then(|text| text.parse::<u32>().ok());
     let newer = found.filter(|found| *found > keys::FORMAT_NUMBER);
     if let Some(newer) = newer {
@@ -49,7 +49,7 @@ pub(super) fn is_newer(rows: &Rows, problems: &mut BTreeSet<String>) -> bool {
 /// Compares the term in the database with this controller's. A `term` of `None` means that there is
 /// no other controller.
 pub(super) fn check(rows: &Rows, term: Option<u64>, problems: &mut BTreeSet<String>) -> Fence {
-    let (Some(term), Some(root)) = (term, rows.open_vswitch.values().next()) else {
+    let (Some(term), Some(root)) = (term, rows.root()) else {
         return Fence::Held;
     };
     let text = root.external_ids.get(keys::TERM);
@@ -89,23 +89,15 @@ pub(super) fn guard(term: u64) -> Operation {
 }
 
 fn require(key: &str, value: &str) -> Operation {
-    let is_there = Condition::new(EXTERNAL_IDS, Function::Includes, pair(key, value));
     Operation::Wait {
         table: OpenVSwitch::NAME.into(),
-        conditions: vec![is_there],
+        conditions: vec![includes(key, value)],
         columns: Some(vec![EXTERNAL_IDS.into()]),
         until: Until::NotEqual,
         rows: Vec::new(),
         timeout_ms: Some(0),
     }
 }
-
-fn pair(key: &str, value: &str) -> Datum {
-    let pair = (Atom::from(key), Atom::from(value));
-    Datum::Map([pair].into_iter().collect())
-}
-
-const EXTERNAL_IDS: &str = "external_ids";
 
 #[cfg(test)]
 mod tests {

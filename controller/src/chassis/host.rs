@@ -36,7 +36,7 @@ impl ParsedUplinks {
     /// `NO_LINK` replaces `connected`, which is how the parser learns of it.
     pub(super) fn read(&mut self, rows: &Rows) -> Option<&Uplinks> {
         let (text, cut_off) = (uplinks(rows), cut_off(rows));
-        let addresses = external_id(rows, CURRENT_ADDRESSES);
+        let addresses = rows.external_id(CURRENT_ADDRESSES).unwrap_or_default();
         if text != self.text || addresses != self.addresses || cut_off != self.cut_off {
             let entries = text.split(',').map(|entry| match entry.split_once(' ') {
                 Some((network, _)) if cut_off.contains(network) => {
@@ -83,13 +83,7 @@ pub(super) fn tunnel_kind(rows: &Rows) -> &'static str {
 }
 
 fn uplinks(rows: &Rows) -> &str {
-    external_id(rows, UPLINKS)
-}
-
-fn external_id<'a>(rows: &'a Rows, key: &str) -> &'a str {
-    let root = rows.open_vswitch.values().next();
-    let text = root.and_then(|it| it.external_ids.get(key));
-    text.map_or("", String::as_str)
+    rows.external_id(UPLINKS).unwrap_or_default()
 }
 
 /// Adds the problems of the host.
@@ -115,8 +109,7 @@ pub(super) fn check(rows: &Rows, faults: &mut BTreeSet<Fault>) {
 
 /// Returns the entries of the table of connections and their limit, which is not 0.
 pub(super) fn connections(rows: &Rows) -> Option<[u64; 2]> {
-    let ids = &rows.open_vswitch.values().next()?.external_ids;
-    let (entries, limit) = ids.get(CONNECTIONS)?.split_once('/')?;
+    let (entries, limit) = rows.external_id(CONNECTIONS)?.split_once('/')?;
     let limit = limit.parse().ok().filter(|limit| *limit > 0)?;
     Some([entries.parse().ok()?, limit])
 }

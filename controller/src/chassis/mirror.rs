@@ -10,11 +10,12 @@ use std::sync::Arc;
 use weft_compiler::Ofport;
 use weft_compiler::internal::MirrorTunnels;
 use weft_ovsdb::Operation;
+use weft_schema::Table;
 use weft_schema::internal::mirror::{TUNNEL_PREFIX, Tunnel, plug_of};
 use weft_schema::vswitch::{Interface, Port};
-use weft_schema::{RowId, Table};
 
 use super::patch::{interface_of, ports_of};
+use super::rows::{new_port, with_comment};
 use super::{Rows, ofport};
 
 /// Returns the operations that give the integration bridge these tunnels, and no others.
@@ -36,17 +37,7 @@ pub(super) fn plan(
             operations.extend(known.flat_map(|it| configured(it.clone(), tunnel).update_from(it)));
             continue;
         }
-        let interface = Interface {
-            uuid: RowId::<Interface>::derived(&name).uuid(),
-            name: name.clone(),
-            ..Interface::default()
-        };
-        let port = Port {
-            uuid: RowId::<Port>::derived(&name).uuid(),
-            name,
-            interfaces: vec![interface.uuid],
-            ..Port::default()
-        };
+        let (port, interface) = new_port(&name);
         wanted.ports.push(port.uuid);
         operations.extend([configured(interface, tunnel).insert(), port.insert()]);
     }
@@ -54,10 +45,7 @@ pub(super) fn plan(
         .ports
         .retain(|port| !stale.values().any(|it| it.uuid == *port));
     operations.extend(wanted.update_from(bridge));
-    if !operations.is_empty() {
-        operations.push(Operation::Comment("weft: tunnels of mirrors".to_owned()));
-    }
-    operations
+    with_comment(operations, "weft: tunnels of mirrors")
 }
 
 /// Returns the interfaces of the integration bridge that can receive copies, by the names that the

@@ -36,12 +36,11 @@ impl Offer {
 }
 
 pub(super) fn read(rows: &Rows) -> Offer {
-    let root = rows.open_vswitch.values().next();
-    let id = |key| root?.external_ids.get(key).map(String::as_str);
     let integration = rows.integration_name();
     let mut bridges = BTreeSet::new();
     let networks = patch::networks(rows, integration, &mut BTreeSet::new());
-    let is_bounded = id(keys::OVN_BRIDGE_MAPPINGS).is_some_and(|it| it.len() <= TEXT_MAX);
+    let text = rows.external_id(keys::OVN_BRIDGE_MAPPINGS);
+    let is_bounded = text.is_some_and(|it| it.len() <= TEXT_MAX);
     let dead = networks
         .iter()
         .filter(|it| is_bounded && rows.is_dead(it.1));
@@ -55,7 +54,7 @@ pub(super) fn read(rows: &Rows) -> Offer {
     let bridge = rows.bridge(integration);
     Offer {
         mappings: bounded(&mappings.join(",")),
-        options: bounded(id(CMS_OPTIONS).unwrap_or_default()),
+        options: bounded(rows.external_id(CMS_OPTIONS).unwrap_or_default()),
         is_userspace: bridge.is_some_and(|bridge| bridge.datapath_type == "netdev"),
         tunnel: host::tunnel_kind(rows).into(),
         dead_networks,

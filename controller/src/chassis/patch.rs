@@ -24,9 +24,9 @@ use uuid::Uuid;
 use weft_compiler::Ofport;
 use weft_ovsdb::Operation;
 use weft_schema::vswitch::{Bridge, Interface, Port};
-use weft_schema::{RowId, Table, keys};
+use weft_schema::{Table, keys};
 
-use super::rows::PATCH;
+use super::rows::{PATCH, datapath_name, new_port, with_comment};
 use super::{Rows, ofport};
 
 /// Localnet ports of the northbound database, each with the name of its physical network.
@@ -105,11 +105,7 @@ pub(super) fn plan(
         }
         operations.extend(with_more.update_from(bridge));
     }
-    if !operations.is_empty() {
-        let comment = "weft: connect localnet ports".to_owned();
-        operations.push(Operation::Comment(comment));
-    }
-    operations
+    with_comment(operations, "weft: connect localnet ports")
 }
 
 /// One end of a pair of patch ports.
@@ -145,23 +141,10 @@ impl Patch<'_> {
 
     /// Returns the UUIDs of the new port and interface, and the operations that insert them.
     pub(super) fn insert(&self, name: &str) -> (Uuid, Uuid, Vec<Operation>) {
-        let mut interface = Interface {
-            uuid: RowId::<Interface>::derived(name).uuid(),
-            name: name.to_owned(),
-            ..Interface::default()
-        };
-        let mut port = Port {
-            uuid: RowId::<Port>::derived(name).uuid(),
-            name: name.to_owned(),
-            interfaces: vec![interface.uuid],
-            ..Port::default()
-        };
+        let (mut port, mut interface) = new_port(name);
         self.configure(&mut port, &mut interface);
-        (
-            port.uuid,
-            interface.uuid,
-            vec![interface.insert(), port.insert()],
-        )
+        let insertions = vec![interface.insert(), port.insert()];
+        (port.uuid, interface.uuid, insertions)
     }
 }
 
@@ -187,11 +170,7 @@ fn removals(
         without.ports.retain(|port| !is_stale(port));
         operations.extend(without.update_from(bridge));
     }
-    if !operations.is_empty() {
-        let comment = "weft: disconnect localnet ports".to_owned();
-        operations.push(Operation::Comment(comment));
-    }
-    operations
+    with_comment(operations, "weft: disconnect localnet ports")
 }
 
 /// Returns the physical networks of the node, each with its bridge. Reports all invalid mappings as
@@ -202,12 +181,7 @@ pub(super) fn networks<'a>(
     problems: &mut BTreeSet<String>,
 ) -> BTreeMap<&'a str, &'a str> {
     let mut networks = BTreeMap::new();
-    let external_ids = rows
-        .open_vswitch
-        .values()
-        .next()
-        .map(|row| &row.external_ids);
-    let Some(text) = external_ids.and_then(|ids| ids.get(keys::OVN_BRIDGE_MAPPINGS)) else {
+    let Some(text) = rows.external_id(keys::OVN_BRIDGE_MAPPINGS) else {
         return networks;
     };
     let mut faults = Vec::new();
@@ -253,12 +227,8 @@ fn fault(rows: &Rows, integration: &str, name: &str) -> Option<String> {
             "there is no bridge {name} (ovs-vsctl add-br {name})"
         ));
     };
-    // "system" is another name of the default.
-    let kind = |bridge: &Bridge| match bridge.datapath_type.as_str() {
-        "" => "system".to_owned(),
-        kind => kind.to_owned(),
-    };
-    let (here, there) = (kind(rows.bridge(integration)?), kind(bridge));
+    let here = datapath_name(&rows.bridge(integration)?.datapath_type);
+    let there = datapath_name(&bridge.datapath_type);
     (here != there).then(|| {
         format!(
             "{name} uses datapath {there} and {integration} uses {here}; patch ports cannot connect them"

@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_ovsdb::RowChange;
+use weft_ovsdb::{Operation, RowChange};
 use weft_schema::internal::encryption::GUARD;
 use weft_schema::internal::holder::{InterfaceBfd, InterfaceLink, LINK_OF};
 use weft_schema::internal::mirror::{LOCAL_SINK, TUNNEL_PREFIX};
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
-use weft_schema::{Table, keys};
+use weft_schema::{RowId, Table, keys};
 use weft_untrusted::printable;
 
 use super::PROBLEM_MAX;
@@ -100,11 +100,20 @@ impl Rows {
         self.follow_integration_bridge(claims);
     }
 
+    /// Returns the only row of `Open_vSwitch`.
+    pub(super) fn root(&self) -> Option<&OpenVSwitch> {
+        self.open_vswitch.values().next()
+    }
+
+    /// Returns a value of `Open_vSwitch.external_ids`.
+    pub(super) fn external_id(&self, key: &str) -> Option<&str> {
+        self.root()?.external_ids.get(key).map(String::as_str)
+    }
+
     /// Returns the name of the integration bridge, which need not exist.
     pub(super) fn integration_name(&self) -> &str {
-        let root = self.open_vswitch.values().next();
-        let name = root.and_then(|root| root.external_ids.get(keys::OVN_BRIDGE));
-        name.map_or(keys::DEFAULT_BRIDGE, String::as_str)
+        let name = self.external_id(keys::OVN_BRIDGE);
+        name.unwrap_or(keys::DEFAULT_BRIDGE)
     }
 
     pub(super) fn bridge(&self, name: &str) -> Option<&Bridge> {
@@ -211,6 +220,35 @@ fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut BTreeMap<Uuid, T>) {
         Some(row) => rows.insert(uuid, row),
         None => rows.remove(&uuid),
     };
+}
+
+/// Returns a new port and its only interface. Both have this name, and UUIDs that follow from it.
+pub(super) fn new_port(name: &str) -> (Port, Interface) {
+    let interface = Interface {
+        uuid: RowId::<Interface>::derived(name).uuid(),
+        name: name.to_owned(),
+        ..Interface::default()
+    };
+    let port = Port {
+        uuid: RowId::<Port>::derived(name).uuid(),
+        name: name.to_owned(),
+        interfaces: vec![interface.uuid],
+        ..Port::default()
+    };
+    (port, interface)
+}
+
+/// Adds a comment for the database's log to a transaction, unless that is empty.
+pub(super) fn with_comment(mut operations: Vec<Operation>, comment: &str) -> Vec<Operation> {
+    if !operations.is_empty() {
+        operations.push(Operation::Comment(comment.to_owned()));
+    }
+    operations
+}
+
+/// Returns the name of a datapath type. "system" is another name of the default.
+pub(super) fn datapath_name(kind: &str) -> &str {
+    if kind.is_empty() { "system" } else { kind }
 }
 
 fn sorted(mut ports: Vec<Uuid>) -> Arc<[Uuid]> {

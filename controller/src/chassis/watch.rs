@@ -24,6 +24,7 @@ use weft_schema::vswitch::{Interface, Port};
 
 use super::Rows;
 use super::patch::{Patch, interface_of, ports_of};
+use super::rows::with_comment;
 
 /// Returns the operations that give the integration bridge these watches, and no others.
 pub(super) fn plan(rows: &Rows, integration: &str, watches: Option<&Watches>) -> Vec<Operation> {
@@ -58,20 +59,15 @@ pub(super) fn plan(rows: &Rows, integration: &str, watches: Option<&Watches>) ->
                     Some(interface)
                 }
             };
-            operations.extend(
-                interface
-                    .into_iter()
-                    .flat_map(|it| set_bfd(rows, it, interval)),
-            );
+            if let Some(interface) = interface {
+                operations.extend(set_bfd(rows, interface, interval));
+            }
         }
     }
     let is_stale = |port: &Uuid| stale.values().any(|it| it.uuid == *port);
     wanted.ports.retain(|port| !is_stale(port));
     operations.extend(wanted.update_from(bridge));
-    if !operations.is_empty() {
-        operations.push(Operation::Comment("weft: watch gateways".to_owned()));
-    }
-    operations
+    with_comment(operations, "weft: watch gateways")
 }
 
 /// Returns for each other node that the switch watches whether it is alive.

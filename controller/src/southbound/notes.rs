@@ -17,7 +17,7 @@ use weft_schema::Table as _;
 use weft_schema::internal::southbound::{SbGlobal, WITH_NOTES};
 use weft_schema::nb::NbGlobal;
 
-use crate::external_ids::set_keys;
+use crate::external_ids::{EXTERNAL_IDS, set_keys};
 use crate::northbound::VIEW_NOTES;
 
 /// See the [module](self).
@@ -33,7 +33,7 @@ impl Notes {
         let select = Operation::Select {
             table: NbGlobal::NAME.into(),
             conditions: Vec::new(),
-            columns: Some(vec![COLUMN.into()]),
+            columns: Some(vec![EXTERNAL_IDS.into()]),
         };
         let mut stored = match retry(&northbound, select).await {
             Some(OperationResult::Rows(rows)) => rows.iter().flat_map(|it| ids(&it.1)).collect(),
@@ -44,7 +44,7 @@ impl Notes {
         let clear = |table: &str| Operation::Update {
             table: table.into(),
             conditions: Vec::new(),
-            row: Row::new().with(COLUMN, Datum::empty_map()),
+            row: Row::new().with(EXTERNAL_IDS, Datum::empty_map()),
         };
         let _is_closed = view.transact(WITH_NOTES.map(clear).into()).await;
         for (key, text) in &stored {
@@ -60,7 +60,7 @@ impl Notes {
 
     /// Copies changed notes, and removes the copies of missing rows, until the view is closed.
     pub(super) async fn keep(mut self, view: &Connection) -> Result<(), Error> {
-        let tables = WITH_NOTES.map(|table| MonitorTable::new(table).columns([COLUMN]));
+        let tables = WITH_NOTES.map(|table| MonitorTable::new(table).columns([EXTERNAL_IDS]));
         let mut monitor = view.monitor(tables.into()).await?;
         let mut wanted = BTreeMap::from_iter(self.stored.keys().map(|key| (key.clone(), None)));
         while let Some(first) = monitor.next().await {
@@ -116,7 +116,6 @@ fn ids(row: &Row) -> BTreeMap<String, String> {
         .external_ids
 }
 
-const COLUMN: &str = "external_ids";
 const PAUSE: Duration = Duration::from_secs(2);
 /// Shortest time between two writes, however fast clients change their notes.
 const INTERVAL: Duration = Duration::from_millis(200);

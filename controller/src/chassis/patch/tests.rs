@@ -1,5 +1,7 @@
 //! Operations for patch ports, and problems with bridge mappings, for rows in memory.
 
+use weft_schema::RowId;
+
 use super::*;
 
 /// Rows of a node with bridge mappings and three bridges.
