@@ -29,6 +29,16 @@ pub enum Datapath {
 }
 
 impl Datapath {
+    /// The logical switch of this row.
+    pub(crate) const fn switch(uuid: Uuid) -> Datapath {
+        Datapath::One(DatapathRef::switch(uuid))
+    }
+
+    /// The logical router of this row.
+    pub(crate) const fn router(uuid: Uuid) -> Datapath {
+        Datapath::One(DatapathRef::router(uuid))
+    }
+
     /// Returns whether a flow with this datapath applies in `one`.
     pub(crate) fn includes(self, one: DatapathRef) -> bool {
         self == Datapath::One(one) || self == Datapath::Every(one.kind)
@@ -84,6 +94,25 @@ pub enum Scope {
         /// A node of the set that does not need the flow, or has a different one.
         except: Option<NodeName>,
     },
+}
+
+impl Scope {
+    /// All nodes of a set.
+    pub(crate) const fn on(nodes: NodeSet) -> Scope {
+        let except = None;
+        Scope::On { nodes, except }
+    }
+
+    /// All nodes of a set except `node`.
+    pub(crate) const fn all_but(nodes: NodeSet, node: NodeName) -> Scope {
+        let except = Some(node);
+        Scope::On { nodes, except }
+    }
+
+    /// All nodes of the [domain](NodeSet::Domain) of a switch or router.
+    pub(crate) const fn domain(datapath: Uuid) -> Scope {
+        Scope::on(NodeSet::Domain(datapath))
+    }
 }
 
 /// A set of nodes, named by what they have in common. A node *holds* a port if the port is bound to

@@ -11,7 +11,7 @@ use weft_expr::{Expr, PortOperand, PortSymbol, parse_match};
 
 use crate::cells::cell::{self, Reader};
 use crate::network::topology::residence::{nodes_of, residence};
-use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::logical_flow::Scope;
 use crate::policy::acl::row::listed_sets;
 
 /// Parses a match. The error is a message for the user.
@@ -97,8 +97,7 @@ pub(crate) fn by_residence(
     let cases = match (&homes[..], scope) {
         (_, Scope::At(node)) => vec![(homes.contains(&node), Scope::At(node))],
         ([home], Scope::On { nodes, .. }) => {
-            let except = Some(home.clone());
-            let others = Scope::On { nodes, except };
+            let others = Scope::all_but(nodes, home.clone());
             vec![(true, Scope::At(home.clone())), (false, others)]
         }
         // A gateway port may be active on any of its nodes, so both values apply on each of them.
@@ -114,13 +113,7 @@ pub(crate) fn by_residence(
 
 /// Returns the nodes that run a router.
 pub(crate) fn nodes_of_router(reader: &mut Reader<'_>, router: Uuid) -> Scope {
-    residence(reader, router).map_or_else(|| on(NodeSet::Domain(router)), Scope::At)
-}
-
-/// Returns the scope of all nodes of a set.
-pub(crate) const fn on(nodes: NodeSet) -> Scope {
-    let except = None;
-    Scope::On { nodes, except }
+    residence(reader, router).map_or_else(|| Scope::domain(router), Scope::At)
 }
 
 fn names(operands: &[PortOperand]) -> impl Iterator<Item = &Arc<str>> {

@@ -24,10 +24,9 @@ use crate::network::model::address::parse_mac;
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::network::unit::gateway::resolve;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
-use crate::policy::rule_match::on;
 
 /// Indexes a group by its address and its MAC. If two groups on a switch share one, only the first
 /// is used.
@@ -83,10 +82,7 @@ fn write(
         ));
     }
     let ports = bound_ports(reader, row, switch);
-    let (datapath, scope) = (
-        Datapath::One(DatapathRef::switch(switch)),
-        on(NodeSet::Domain(switch)),
-    );
+    let (datapath, scope) = (Datapath::switch(switch), Scope::domain(switch));
     let (choice, to_group) = (Symbol::Reg1.bits(0, 15), || Symbol::EthDst.is(mac));
     let (request, answer) = (reply::arp_request(address), reply::arp_answer(mac, address));
     draft.flows(datapath, &scope)(Stage::LsInArpRsp, priority::ANSWER, request, answer);

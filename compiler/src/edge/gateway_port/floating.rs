@@ -21,7 +21,7 @@ use openflow_rs::Field;
 use uuid::Uuid;
 use weft_expr::{Action, Symbol, inport, outport};
 
-use super::flow::{datapath_of, is_held};
+use super::flow::is_held;
 use super::model::Floating;
 use crate::cells::cell::{self, Reader};
 use crate::network::model::Link;
@@ -34,7 +34,7 @@ use crate::network::unit::draft::{
 };
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::{announce, neighbour, tunnel_entry};
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, priority, register, table};
 use crate::routing::nat::model::{Nat, Others};
@@ -123,7 +123,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
     };
     let here = Scope::At(node.clone());
     let (gateway, hold) = (&router_port.name, || is_held().set(1u8));
-    let mut add = draft.flows(datapath_of(nat.router), &here);
+    let mut add = draft.flows(Datapath::router(nat.router), &here);
     let stage = Stage::LrInAdmission;
     let to_address = Symbol::EthDst.is(*mac) & destined_to(nat.external.into());
     let matches = inport(gateway.clone()) & is_held().is(0) & to_address;
@@ -144,22 +144,14 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
 
     // The other flows bring frames for the MAC to `node`. They are on all nodes of the router's
     // domain: the switches and routers that are connected to it.
-    let on = |except| Scope::On {
-        nodes: NodeSet::Domain(nat.router),
-        except,
-    };
+    let domain = Scope::domain(nat.router);
     let found = vec![Action::outport(name.clone()), Action::Output];
-    let (outside, stage) = (DatapathRef::switch(*switch), Stage::LsInL2Lkup);
+    let (outside, stage) = (Datapath::switch(*switch), Stage::LsInL2Lkup);
     let matches = Symbol::EthDst.is(*mac);
-    draft.flows(Datapath::One(outside), &on(None))(stage, priority::KNOWN_MAC, matches, found);
+    draft.flows(outside, &domain)(stage, priority::KNOWN_MAC, matches, found);
     // A packet that the router cannot translate, such as an invalid one, would circle.
     let back = inport(name.clone()) & Symbol::EthDst.is(*mac);
-    draft.flows(Datapath::One(outside), &on(None))(
-        stage,
-        priority::ROUTER_TO_ITSELF,
-        back,
-        vec![Action::Drop],
-    );
+    draft.flows(outside, &domain)(stage, priority::ROUTER_TO_ITSELF, back, vec![Action::Drop]);
     let (Some(switch), Some(side), Some(router), Some(port), Some(address)) = (
         datapath_key(reader, *switch),
         port_key(reader, *switch, *side),
@@ -180,9 +172,10 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
     // frames that a physical switch floods to them.
     let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
     let tunnel = tunnel_entry::measured(reader, nat.router, tunnel_to(address));
+    let others = Scope::all_but(NodeSet::Domain(nat.router), node.clone());
     for (origin, actions) in [(0, tunnel), (outside, Vec::new())] {
         let mut flow = to_mac(actions);
         flow.matches = flow.matches.masked(flags, origin, outside);
-        draft.physical(&on(Some(node.clone())), flow);
+        draft.physical(&others, flow);
     }
 }

@@ -31,7 +31,7 @@ use crate::network::unit::draft::{
     set_tunnel, tunnel, tunnel_address,
 };
 use crate::network::unit::tunnel_entry;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{HOLDER, PortKey, priority, register, table};
@@ -72,7 +72,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
     };
     let name = datapath_name(reader, router);
     draft.own("Logical_Router", router, &name);
-    let domain = domain_of(router);
+    let domain = Scope::domain(router);
     let mut choose = vec![forget_ingress_port()];
     match &candidates.nodes[..] {
         [only] => {
@@ -123,7 +123,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
     let save = saved_ttl().copy_from(Symbol::IpTtl);
     let actions = vec![save, Action::DecrementTtl, Action::next()];
     let matches = is_held().is(0) & Predicate::Ip;
-    let mut add = draft.flows(datapath_of(router), &domain);
+    let mut add = draft.flows(Datapath::router(router), &domain);
     add(Stage::LrInIpTtl, priority::SAVE_TTL, matches, actions);
 }
 
@@ -138,8 +138,8 @@ pub(crate) fn compile_port(
         return;
     }
     gate(reader, draft, (port, router_port));
-    let (domain, name) = (domain_of(router), &router_port.name);
-    let mut add = draft.flows(datapath_of(router), &domain);
+    let (domain, name) = (Scope::domain(router), &router_port.name);
+    let mut add = draft.flows(Datapath::router(router), &domain);
     let entering = inport(name.clone()) & is_held().is(0);
     add(
         Stage::LrInAdmission,
@@ -173,8 +173,8 @@ pub(crate) fn redirect(
         Reason::NoReply => (priority::NO_REPLY, vec![Action::next()]),
         Reason::FromTranslated => (priority::FROM_TRANSLATED, to_holder()),
     };
-    let (domain, matches) = (domain_of(router), matches & is_held().is(0));
-    draft.flows(datapath_of(router), &domain)(Stage::LrInUnsnat, priority, matches, actions);
+    let (domain, matches) = (Scope::domain(router), matches & is_held().is(0));
+    draft.flows(Datapath::router(router), &domain)(Stage::LrInUnsnat, priority, matches, actions);
 }
 
 /// Lets only the holder send frames with the port's MAC to a physical network. A standby also makes
@@ -209,15 +209,4 @@ fn to_holder() -> Vec<Action> {
 /// The TTL with which the packet has entered the router.
 fn saved_ttl() -> Part {
     Symbol::Reg9.bits(24, 31)
-}
-
-pub(super) const fn datapath_of(router: Uuid) -> Datapath {
-    Datapath::One(DatapathRef::router(router))
-}
-
-const fn domain_of(router: Uuid) -> Scope {
-    Scope::On {
-        nodes: NodeSet::Domain(router),
-        except: None,
-    }
 }

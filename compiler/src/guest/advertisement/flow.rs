@@ -17,7 +17,7 @@ use crate::network::model::address::link_local;
 use crate::network::unit::draft::{Draft, NewFlow, Target, datapath_key, port_key};
 use crate::network::unit::responder::to_asker;
 use crate::output::directive::Directive;
-use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
+use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
@@ -60,7 +60,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     draft.own(nb::LogicalSwitchPort::NAME, uuid, &port.name);
     let to_routers = Symbol::Ip6Dst.is(Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2));
     let flow = NewFlow {
-        datapath: Datapath::One(DatapathRef::switch(port.switch)),
+        datapath: Datapath::switch(port.switch),
         stage: Stage::LsInArpRsp,
         priority: priority::ADVERTISE,
         matches: inport(port.name.clone()) & Predicate::NdRs & to_routers,

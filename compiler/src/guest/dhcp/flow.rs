@@ -22,7 +22,7 @@ use crate::network::topology::localport::places;
 use crate::network::topology::switch_port::diagnostic;
 use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::network::unit::responder::to_asker;
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
 use crate::policy::acl::step::Step;
@@ -66,7 +66,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         for ((mac, lease), (entrance, place)) in all {
             let (request, reply) = exchange(lease);
             let request = inport(entrance.clone()) & Symbol::EthSrc.is(*mac) & request;
-            let datapath = Datapath::One(DatapathRef::switch(port.switch));
+            let datapath = Datapath::switch(port.switch);
             let here = Scope::At(place.node.clone());
             skip_receivers_acls(draft, (datapath, &here), request.clone());
             let flow = NewFlow {

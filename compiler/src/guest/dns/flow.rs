@@ -18,7 +18,7 @@ use super::attendance::Attendance;
 use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::{Draft, datapath_key, from_port, physical_flow};
 use crate::output::directive::Directive;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};
@@ -31,8 +31,7 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     let (Some(rows), Some(key)) = (rows, datapath_key(reader, switch)) else {
         return;
     };
-    let (nodes, except) = (NodeSet::Switch(switch), None);
-    let scope = Scope::On { nodes, except };
+    let scope = Scope::on(NodeSet::Switch(switch));
     let mut names = BTreeSet::new();
     for row in rows.iter() {
         let records = reader.read(cell::DnsRecords(*row));
@@ -87,7 +86,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
     let attended = from.masked(Field::Reg(0), Attendance::FLAG, Attendance::FLAG);
     let pause = physical_flow(table::DNS_QUERY, priority::ENTRY, attended, actions);
     draft.physical(&here, pause);
-    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    let datapath = Datapath::switch(port.switch);
     let query = inport(port.name.clone()) & Symbol::UdpDst.is(PORT);
     let at = (datapath, Stage::LsInDnsLookup, priority::ENTRY);
     draft.stand_in(&here, at, query, vec![Action::next()]);

@@ -22,7 +22,7 @@ use crate::network::unit::draft::{
     tunnel_address,
 };
 use crate::network::unit::location::destined_to;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
@@ -103,8 +103,8 @@ fn switch(
     let Some((datapath, key)) = keys else {
         return;
     };
-    let (stage, domain) = (Stage::LsInL2Lkup, domain_of(port.switch));
-    let switch = Datapath::One(DatapathRef::switch(port.switch));
+    let (stage, domain) = (Stage::LsInL2Lkup, Scope::domain(port.switch));
+    let switch = Datapath::switch(port.switch);
     draft.stand_in(
         &domain,
         (switch, stage, priority::MIGRATING_MAC),
@@ -155,10 +155,10 @@ fn route(
     let Some(key) = datapath_key(reader, router) else {
         return;
     };
-    let (stage, domain) = (Stage::LrInIpRouting, domain_of(router));
+    let (stage, domain) = (Stage::LrInIpRouting, Scope::domain(router));
     direct::flow::exclude(reader, draft, (router, &domain), ip);
     let forwards = nodes.map(|node| Action::forward(node.shared()));
-    let datapath = Datapath::One(DatapathRef::router(router));
+    let datapath = Datapath::router(router);
     let place = (datapath, stage, priority::MIGRATING_IP);
     draft.stand_in(&domain, place, destined_to(ip.into()), forwards.to_vec());
     let [to_source, to_target] = forwards.map(|it| draft.actions(reader, stage, &[it]));
@@ -181,12 +181,5 @@ fn route(
         let actions = [vec![OfAction::Clone(continue_in_egress())], to_other].concat();
         let here = Scope::At(node.clone());
         add(&here, priority::MIGRATING_IP_HERE, actions);
-    }
-}
-
-fn domain_of(datapath: Uuid) -> Scope {
-    Scope::On {
-        nodes: NodeSet::Domain(datapath),
-        except: None,
     }
 }

@@ -452,10 +452,7 @@ fn far(scope: &Scope, near: &NodeName) -> Option<Scope> {
     match scope {
         Scope::Everywhere => None,
         Scope::At(_) => None,
-        Scope::On { nodes, .. } => Some(Scope::On {
-            nodes: nodes.clone(),
-            except: Some(near.clone()),
-        }),
+        Scope::On { nodes, .. } => Some(Scope::all_but(nodes.clone(), near.clone())),
     }
 }
 

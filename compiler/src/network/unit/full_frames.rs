@@ -21,7 +21,7 @@ use weft_expr::{Action, Symbol};
 use super::draft::{Draft, clear_registers, physical_flow};
 use super::packet_length::{ETHERNET, is_larger};
 use crate::cells::cell::{self, Reader};
-use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::logical_flow::Scope;
 use crate::output::lowering::{resubmit, subfield};
 use crate::pipeline::register::{INPORT, ORIGIN, OUTPORT, PHYSICAL};
 use crate::pipeline::stage::Stage;
@@ -39,8 +39,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) 
     let Some(mtu) = reader.read(cell::TunnelMtu).copied() else {
         return;
     };
-    let (nodes, except) = (NodeSet::Domain(switch), None);
-    let (domain, result) = (Scope::On { nodes, except }, subfield(is_larger()));
+    let (domain, result) = (Scope::domain(switch), subfield(is_larger()));
     let (inport, outport) = (Field::Reg(INPORT), Field::Reg(OUTPORT));
     for (family, opcode, message, [source, destination]) in [
         (IP4, Opcode::Icmp4, (3, 4), [Symbol::Ip4Src, Symbol::Ip4Dst]),

@@ -29,7 +29,7 @@ use crate::network::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement}
 use crate::network::node::NodeName;
 use crate::network::topology::residence::{homes_of_port, zone_of};
 use crate::network::topology::router_port::address_in;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
 use crate::routing::route::flow::{Rank, route_priority, towards_destination};
@@ -41,8 +41,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         return;
     };
     draft.own("Logical_Router_Port", port, &router_port.name);
-    let domain = on(NodeSet::Domain(router_port.router));
-    let router = Datapath::One(DatapathRef::router(router_port.router));
+    let domain = Scope::domain(router_port.router);
+    let router = Datapath::router(router_port.router);
     let switch = match &router_port.link {
         Link::Switch { switch, .. } => Some(*switch),
         Link::Router { .. } | Link::None => None,
@@ -89,7 +89,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         && is_located
         && reader.options().derived_ports
     {
-        let scope = on(NodeSet::Subnets(*switch, vec![network]));
+        let scope = Scope::on(NodeSet::Subnets(*switch, vec![network]));
         let source = derived::can_store_source(own.addr(), own).then(|| own.addr());
         locate(reader, draft, &router_port, (network, source), &scope);
     }
@@ -98,7 +98,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
     // they leave by the router port.
     if let (Some(switch), true) = (switch, is_located) {
         let is_told = reader.options().derived_ports && derived::can_store_source(own.addr(), own);
-        let here = on(match is_told {
+        let here = Scope::on(match is_told {
             true => NodeSet::Apart(switch, network),
             false => NodeSet::Subnets(switch, vec![network]),
         });
@@ -187,13 +187,6 @@ pub(super) fn own_errors(
     add(stage, priority::ERROR_SOURCE, matches, vec![fill, again]);
 }
 
-fn on(nodes: NodeSet) -> Scope {
-    Scope::On {
-        nodes,
-        except: None,
-    }
-}
-
 /// Adds the flows for the port's additional addresses in the network. No location prefix covers
 /// these, so every node handles them itself.
 fn secondary(
@@ -215,7 +208,7 @@ fn secondary(
             let askers = NodeSet::Subnets(switch, vec![network]);
             answer(reader, draft, router_port, switch, askers, own);
             announce::of_router(reader, draft, router_port, (router_port.mac, own));
-            let datapath = Datapath::One(DatapathRef::router(router));
+            let datapath = Datapath::router(router);
             own_sources(draft, datapath, router_port, own.into(), switch);
         }
         local(reader, draft, router, own, None);
@@ -242,7 +235,7 @@ pub(crate) fn local(
     };
     let (scope, stage, priority, matches) = match home {
         None => (
-            on(NodeSet::Domain(router)),
+            Scope::domain(router),
             Stage::LrInIpInput,
             priority::TO_ROUTER,
             matches,
@@ -257,7 +250,7 @@ pub(crate) fn local(
         ),
     };
     let answer = Stage::LrInLocal.enter();
-    let router = Datapath::One(DatapathRef::router(router));
+    let router = Datapath::router(router);
     let mut add = draft.flows(router, &scope);
     if translates {
         // UDP that reaches routing with this destination matched no translation, so reject it. TCP
@@ -295,7 +288,7 @@ pub(crate) fn locate(
     let switch_name = datapath_name(reader, *switch);
     actions.push(Action::locate(switch_name, name.clone()));
     let matches = outport("") & destined_to(network);
-    let router = Datapath::One(DatapathRef::router(router_port.router));
+    let router = Datapath::router(router_port.router);
     let stage = Stage::LrOutLocate;
     draft.flows(router, scope)(stage, priority::LOCATE_DERIVED, matches, actions);
 }
@@ -324,7 +317,7 @@ pub(crate) fn answer_as(
     (mac, own): (Mac, IpAddr),
 ) {
     let stage = Stage::LsInArpRsp;
-    let datapath = Datapath::One(DatapathRef::switch(switch));
+    let datapath = Datapath::switch(switch);
     let mut add = |priority, from: Option<&Arc<str>>, scope: &Scope| {
         let mut flows = draft.flows(datapath, scope);
         let mut flow = |matches: Expr, actions| {
@@ -348,7 +341,7 @@ pub(crate) fn answer_as(
             }
         }
     };
-    add(priority::ANSWER, None, &on(askers));
+    add(priority::ANSWER, None, &Scope::on(askers));
     for (localnet, here) in networks_at(reader, switch, homes) {
         // Takes precedence over the flow that ignores requests from physical networks.
         add(priority::ANSWER_NETWORK, Some(&localnet), &here);
@@ -388,7 +381,7 @@ pub(crate) fn own_sources(
         IpNet::V6(own) => Symbol::Ip6Src.is(own.addr()),
     };
     let matches = inport(router_port.name.clone()) & sources;
-    let scope = on(NodeSet::Unguarded(switch));
+    let scope = Scope::on(NodeSet::Unguarded(switch));
     let stage = Stage::LrInIpInput;
     draft.flows(router, &scope)(stage, priority::BAD_ADDRESS, matches, vec![Action::Drop]);
 }
@@ -411,7 +404,7 @@ fn introduce(
     } else {
         neighbours(reader, router_port, port)
     };
-    let domain = on(NodeSet::Domain(router_port.router));
+    let domain = Scope::domain(router_port.router);
     for other in others {
         resolve(draft, &other, router_port.mac, own, &domain);
     }
@@ -462,7 +455,7 @@ pub(super) fn resolve_at(
     };
     let matches = outport(router_port.name.clone()) & hop;
     let actions = vec![Symbol::EthDst.set(mac), Action::Output];
-    let router = Datapath::One(DatapathRef::router(router_port.router));
+    let router = Datapath::router(router_port.router);
     let mut add = draft.flows(router, scope);
     add(Stage::LrInArpResolve, priority, matches, actions);
 }
@@ -478,7 +471,7 @@ fn resolve_computed(draft: &mut Draft, router_port: &RouterPort, network: IpNet,
         Action::Output,
     ];
     // The priority is below that of the flows for single next hops.
-    let router = Datapath::One(DatapathRef::router(router_port.router));
+    let router = Datapath::router(router_port.router);
     let stage = Stage::LrInArpResolve;
     draft.flows(router, scope)(stage, priority::HOP_COMPUTED, matches, actions);
 }

@@ -35,10 +35,7 @@ pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft, switch:
         return;
     };
     let nodes = reader.members(cell::NodesOfSwitch(switch));
-    let all = Scope::On {
-        nodes: NodeSet::Switch(switch),
-        except: None,
-    };
+    let all = Scope::on(NodeSet::Switch(switch));
     let mut flood = Multicast::new(draft, all, datapath);
     flood.add(GroupId::remote(datapath), copies(reader, nodes));
 }

@@ -35,7 +35,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::model::{Link, Localnet, RouterPort};
 use crate::network::node::{NodeName, Ofport};
 use crate::network::topology::residence::{homes_of_port, senders_of_port};
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
 
@@ -55,10 +55,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let passes_tags = reader.is(cell::PassesTags(read.switch));
     draft.own("Logical_Switch_Port", port, &read.name);
     full_frames::compile(reader, draft, read.switch);
-    let everywhere = Scope::On {
-        nodes: NodeSet::Localnet(port),
-        except: None,
-    };
+    let everywhere = Scope::on(NodeSet::Localnet(port));
     let (residents, others) = router_sides(reader, read.switch);
     let standbys = candidates(reader, read.switch);
     for (node, ofport) in plugs.iter() {
@@ -87,7 +84,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         keep.priority = priority::EGRESS_BY_SENDER;
         draft.physical(&everywhere, keep);
     }
-    let datapath = Datapath::One(DatapathRef::switch(read.switch));
+    let datapath = Datapath::switch(read.switch);
     port_security::compile(draft, datapath, &read, &everywhere);
     let mut flow = draft.flows(datapath, &everywhere);
     let from = inport(read.name.clone());
@@ -204,10 +201,7 @@ pub(super) fn reach(
     (datapath, port): (DatapathKey, PortKey),
     node: &NodeName,
 ) {
-    let on = |nodes| Scope::On {
-        nodes,
-        except: Some(node.clone()),
-    };
+    let on = |nodes| Scope::all_but(nodes, node.clone());
     let Some(address) = tunnel_address(reader, node) else {
         return;
     };

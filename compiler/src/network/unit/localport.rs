@@ -19,7 +19,7 @@ use crate::network::model::{Link, PortKind, SwitchPort};
 use crate::network::node::{NodeName, Ofport};
 use crate::network::topology::external;
 use crate::network::topology::localport::interface;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{FLAGS, FROM_OUTSIDE, INPORT, LOOPBACK, OFPORT};
 use crate::pipeline::stage::Stage;
@@ -35,9 +35,8 @@ pub(super) fn compile_shared(
 ) {
     responder::unbound(reader, draft, uuid, port);
     draft.own("Logical_Switch_Port", uuid, &port.name);
-    let (nodes, except) = (NodeSet::Switch(port.switch), None);
-    let scope = Scope::On { nodes, except };
-    let mut flows = draft.flows(Datapath::One(DatapathRef::switch(port.switch)), &scope);
+    let scope = Scope::on(NodeSet::Switch(port.switch));
+    let mut flows = draft.flows(Datapath::switch(port.switch), &scope);
     let mut add = |priority, matches, actions| flows(Stage::LsInL2Lkup, priority, matches, actions);
     let macs = || port.addresses.iter().map(|(mac, _)| *mac);
     for mac in macs() {
@@ -73,7 +72,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
     for machine in reader.members(cell::ExternalPortsOn(port.switch)) {
         serve(reader, draft, (&port, keys, place.ofport), node, machine);
     }
-    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    let datapath = Datapath::switch(port.switch);
     port_security::compile(draft, datapath, &port, &here);
     for address in port.ips() {
         responder::answer(draft, &port, address, &here, Some(&here));
@@ -109,7 +108,7 @@ fn serve(
             draft.physical(&here, flow);
         }
     }
-    let mut add = draft.flows(Datapath::One(DatapathRef::switch(port.switch)), &here);
+    let mut add = draft.flows(Datapath::switch(port.switch), &here);
     for address in machine.ips() {
         let (request, answer) = responder::exchange(address);
         add(

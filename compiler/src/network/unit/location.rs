@@ -11,7 +11,7 @@ use weft_expr::{Action, Expr, Predicate, Symbol};
 use super::draft::{Draft, NewFlow, Target};
 use crate::cells::cell::{self, Reader};
 use crate::network::node::NodeName;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
 
@@ -21,15 +21,12 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         return;
     }
     draft.own("Logical_Router", router, "");
-    let scope = Scope::On {
-        nodes: NodeSet::Domain(router),
-        except: None,
-    };
+    let scope = Scope::domain(router);
     for prefix in reader.members(cell::LocationPrefixes(router, node.clone())) {
         // It is safe to override all routes, because a location prefix contains no address for
         // which a static route would forward packets.
         let priority = priority::LOCATION + u16::from(prefix.prefix_len());
-        let datapath = Datapath::One(DatapathRef::router(router));
+        let datapath = Datapath::router(router);
         draft.add_to(
             NewFlow {
                 datapath,

@@ -15,7 +15,7 @@ use super::neighbour;
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::network::model::address;
-use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::logical_flow::Scope;
 use crate::pipeline::priority;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid) {
@@ -47,10 +47,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid)
         }
     };
     if let Some(router_port) = reader.read(cell::RouterPort(port)).cloned() {
-        let scope = Scope::On {
-            nodes: NodeSet::Domain(router_port.router),
-            except: None,
-        };
+        let scope = Scope::domain(router_port.router);
         // The look-up of learned MACs has a priority between these two.
         let priority = match row.override_dynamic_mac {
             true => priority::HOP_OVERRIDE,

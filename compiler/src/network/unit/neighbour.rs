@@ -35,7 +35,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::model::{Link, RouterPort};
 use crate::network::node::NodeName;
 use crate::network::topology::residence::senders_of_port;
-use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, TableId, priority, register, table};
@@ -65,10 +65,7 @@ fn asking(reader: &mut Reader<'_>, port: Uuid, router_port: &RouterPort) -> Vec<
     let nodes = senders_of_port(reader, port, router_port);
     let floods = reader.read(cell::AskingNodes(switch)).is_some();
     if floods && nodes.is_empty() {
-        let domain = Scope::On {
-            nodes: NodeSet::Domain(router_port.router),
-            except: None,
-        };
+        let domain = Scope::domain(router_port.router);
         return vec![(domain, PortKey::FLOOD)];
     }
     let asking = nodes.into_iter().filter_map(|node| {
@@ -137,10 +134,7 @@ pub(crate) fn tell_routers(
     let matches = within(on_switch.exact(Field::EthType, kind), hop, ip.into());
     let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
     let flow = physical_flow(table::RESOLVED, priority::OF_OTHER_ROUTER, matches, actions);
-    let domain = Scope::On {
-        nodes: NodeSet::Domain(switch),
-        except: None,
-    };
+    let domain = Scope::domain(switch);
     draft.physical(&domain, flow);
 }
 

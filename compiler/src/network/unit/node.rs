@@ -52,10 +52,7 @@ pub(super) fn compile(
             table: table::TUNNEL_IN.get(),
         },
     ];
-    let scope = Scope::On {
-        nodes: NodeSet::Known,
-        except: Some(node.clone()),
-    };
+    let scope = Scope::all_but(NodeSet::Known, node.clone());
     let accept = physical_flow(table::CLASSIFY, priority::INGRESS_PORT, matches, actions);
     for flow in encryption::admissions(reader, accept) {
         draft.physical(&scope, flow);

@@ -40,7 +40,7 @@ use super::fragments::families;
 use crate::cells::cell::{self, Reader};
 use crate::network::model::RouterPort;
 use crate::network::topology::router_port_diagnostic;
-use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
 use crate::output::lowering::subfield;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};
@@ -53,11 +53,8 @@ pub(crate) fn compile(
     mtu: u16,
 ) {
     let bypass = bypass(reader, port);
-    let router = Datapath::One(DatapathRef::router(router_port.router));
-    let scope = Scope::On {
-        nodes: NodeSet::Domain(router_port.router),
-        except: None,
-    };
+    let router = Datapath::router(router_port.router);
+    let scope = Scope::domain(router_port.router);
     let mut add = draft.flows(router, &scope);
     let (incoming, outgoing) = (
         inport(router_port.name.clone()),

@@ -54,8 +54,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUni
 
 /// Returns the nodes of a set, sorted.
 pub(crate) fn nodes_of_layer(reader: &mut Reader<'_>, set: Arc<NodeSet>) -> Arc<[NodeName]> {
-    let (nodes, except) = (Arc::unwrap_or_clone(set), None);
-    let nodes = resolve(reader, &Scope::On { nodes, except });
+    let nodes = resolve(reader, &Scope::on(Arc::unwrap_or_clone(set)));
     nodes.into_iter().collect()
 }
 

@@ -44,7 +44,7 @@ use crate::network::model::{
     Derived, Place, PlainRouter, PortKind, RouterPort, SubnetPlacement, SwitchPort,
 };
 use crate::network::topology::derived_port;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
 use crate::policy::{acl, identity, record};
@@ -83,7 +83,7 @@ fn compile_at(
 ) {
     let routed = reader.read(cell::PlainRouter(switch_port.switch)).cloned();
     let mut unit = PortUnit {
-        datapath: Datapath::One(DatapathRef::switch(switch_port.switch)),
+        datapath: Datapath::switch(switch_port.switch),
         here: Scope::At(place.node.clone()),
         port: switch_port,
         place,
@@ -364,19 +364,12 @@ impl PortUnit<'_, '_, '_> {
                 NodeSet::Subnets(switch, subnets)
             }
         };
-        Scope::On {
-            nodes,
-            except: None,
-        }
+        Scope::on(nodes)
     }
 
     /// Returns the scope of all nodes with a port in the domain.
     fn domain(&self) -> Scope {
-        let nodes = NodeSet::Domain(self.port.switch);
-        Scope::On {
-            nodes,
-            except: None,
-        }
+        Scope::domain(self.port.switch)
     }
 
     /// Adds the flows by which routers deliver to an address. Returns true if it is the next hop of
@@ -424,7 +417,7 @@ impl PortUnit<'_, '_, '_> {
     /// Like [`PortUnit::locate`], for an address with a host route. `own` is its gateway.
     fn locate_host(&mut self, routed: &PlainRouter, (mac, ip): (Mac, IpAddr), own: IpAddr) {
         self.locate(routed, mac, ip);
-        let router = Datapath::One(DatapathRef::router(routed.router));
+        let router = Datapath::router(routed.router);
         gateway::own_errors(self.draft, router, "", (ip.into(), own), &self.here);
     }
 
@@ -458,7 +451,7 @@ impl PortUnit<'_, '_, '_> {
             Symbol::EthDst.set(mac),
             Action::deliver(switch, self.port.name.clone()),
         ];
-        let datapath = Datapath::One(DatapathRef::router(routed.router));
+        let datapath = Datapath::router(routed.router);
         let matches = outport("") & destination;
         let mut add = self.draft.flows(datapath, &self.here);
         add(Stage::LrOutLocate, priority::LOCATE_PORT, matches, actions);

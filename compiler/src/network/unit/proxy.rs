@@ -15,7 +15,7 @@ use crate::guest::dhcp::value::{ignored, words};
 use crate::network::model::address::{parse_mac, parse_prefix};
 use crate::network::model::{Link, RouterPort};
 use crate::network::topology::switch_port::diagnostic;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
 
@@ -29,9 +29,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &
     let Some(text) = row.options.get(OPTION) else {
         return;
     };
-    let (nodes, except) = (NodeSet::Switch(*switch), None);
-    let scope = Scope::On { nodes, except };
-    let datapath = Datapath::One(DatapathRef::switch(*switch));
+    let scope = Scope::on(NodeSet::Switch(*switch));
+    let datapath = Datapath::switch(*switch);
     let mut proxy = router_port.clone();
     let mut words = words(text).peekable();
     if let Some(mac) = words.peek().and_then(|word| parse_mac(word).ok()) {

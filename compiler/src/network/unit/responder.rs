@@ -17,7 +17,7 @@ use super::gateway;
 use crate::cells::cell::{self, Reader};
 use crate::network::model::{Link, SwitchPort};
 use crate::network::topology::connected_to;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register};
@@ -37,7 +37,7 @@ pub(crate) fn answer(
     }
     let stage = Stage::LsInArpRsp;
     let (request, answer) = exchange((mac, ip));
-    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    let datapath = Datapath::switch(port.switch);
     if let Some(here) = here {
         // The port's own probes for duplicates must reach other ports with its address.
         let own = inport(port.name.clone()) & request.clone();
@@ -72,8 +72,7 @@ pub(super) fn unbound(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
             Some(subnet) => NodeSet::Subnets(port.switch, vec![subnet.network]),
             None => NodeSet::Switch(port.switch),
         };
-        let except = None;
-        answer(draft, port, (mac, ip), &Scope::On { nodes, except }, None);
+        answer(draft, port, (mac, ip), &Scope::on(nodes), None);
     }
 }
 

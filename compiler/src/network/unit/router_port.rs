@@ -24,7 +24,7 @@ use crate::network::model::address::link_local;
 use crate::network::model::{Link, RouterPort};
 use crate::network::topology::owns_mac;
 use crate::network::topology::residence::{homes_of_port, residence};
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, PortKey, priority, register, table};
@@ -49,7 +49,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     match &router_port.link {
         Link::None => {}
         Link::Router { router, port: peer } => {
-            let domain = on(NodeSet::Domain(router_port.router));
+            let domain = Scope::domain(router_port.router);
             out(
                 reader,
                 draft,
@@ -66,8 +66,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
             let is_plain = reader.read(cell::PlainRouter(*switch)).is_some();
             let is_routed_to = !reader.is_empty(cell::RoutesThrough(port))
                 || !reader.is_empty(cell::SwitchedNetworks(port));
-            let domain = on(NodeSet::Domain(router_port.router));
-            let on_switch = on(NodeSet::Switch(*switch));
+            let domain = Scope::domain(router_port.router);
+            let on_switch = Scope::on(NodeSet::Switch(*switch));
             let inward = if is_plain { &on_switch } else { &domain };
             into(
                 reader,
@@ -91,7 +91,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
                     outward,
                 );
                 let past = Stage::LsInQos.enter();
-                let datapath = Datapath::One(DatapathRef::switch(*switch));
+                let datapath = Datapath::switch(*switch);
                 let (stage, from) = (Stage::LsInCheckPortSec, inport(name.clone()));
                 let mut add = draft.flows(datapath, outward);
                 add(stage, priority::SOURCE_MAC, from.clone(), vec![past]);
@@ -125,13 +125,6 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
 }
 
-fn on(nodes: NodeSet) -> Scope {
-    Scope::On {
-        nodes,
-        except: None,
-    }
-}
-
 /// Adds the flows from the switch into the router: the look-up of the router's MAC, and the jump
 /// into its pipeline. Packets from the tunnel do not enter a distributed router, because their
 /// sending node has run it already.
@@ -143,7 +136,7 @@ fn into(
     (switch, side, name): (Uuid, Uuid, &std::sync::Arc<str>),
     scope: &Scope,
 ) {
-    let datapath = Datapath::One(DatapathRef::switch(switch));
+    let datapath = Datapath::switch(switch);
     let actions = vec![Action::outport(name.clone()), Action::Output];
     let matches = Symbol::EthDst.is(router_port.mac);
     draft.flows(datapath, scope)(Stage::LsInL2Lkup, priority::KNOWN_MAC, matches, actions);
@@ -179,10 +172,7 @@ fn into(
             let tunnel =
                 super::tunnel_entry::measured(reader, router_port.router, tunnel_to(address));
             let there = port_flow(table::OUTPUT, switch, side, tunnel);
-            let others = Scope::On {
-                nodes: NodeSet::Domain(router_port.router),
-                except: Some(node),
-            };
+            let others = Scope::all_but(NodeSet::Domain(router_port.router), node);
             draft.physical(&others, from_inside(there));
         }
     }
@@ -245,12 +235,9 @@ fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPo
         (open, Symbol::Ip6Src.set(own))
     });
     for (open, fill) in fill4.into_iter().chain(fill6) {
-        let router = Datapath::One(DatapathRef::router(router_port.router));
+        let router = Datapath::router(router_port.router);
         let matches = outport(router_port.name.clone()) & open;
-        let (actions, domain) = (
-            vec![fill, again.clone()],
-            on(NodeSet::Domain(router_port.router)),
-        );
+        let (actions, domain) = (vec![fill, again.clone()], Scope::domain(router_port.router));
         let mut add = draft.flows(router, &domain);
         add(stage, priority::ERROR_SOURCE_OTHER, matches, actions);
     }
@@ -267,7 +254,7 @@ fn link_local_hops(
     let address = link_local(router_port.mac);
     for other in neighbours(reader, router_port, port) {
         if !reader.is_empty(cell::RoutesVia(other.router, IpAddr::V6(address))) {
-            let domain = on(NodeSet::Domain(router_port.router));
+            let domain = Scope::domain(router_port.router);
             resolve(draft, &other, router_port.mac, IpAddr::V6(address), &domain);
         }
     }
@@ -301,10 +288,10 @@ fn link_local_flows(
         Stage::LsInArpRsp,
         Symbol::EthDst.is(mac) & reply::ping6(address),
     );
-    let datapath = Datapath::One(DatapathRef::switch(switch));
+    let datapath = Datapath::switch(switch);
     for (localnet, here) in networks_at(reader, switch, &homes) {
         let matches = inport(localnet) & ping.clone();
         draft.flows(datapath, &here)(stage, priority::ANSWER_NETWORK, matches, back.clone());
     }
-    draft.flows(datapath, &on(askers))(stage, priority::ANSWER, ping, back);
+    draft.flows(datapath, &Scope::on(askers))(stage, priority::ANSWER, ping, back);
 }

@@ -11,16 +11,15 @@ use super::port_security;
 use crate::cells::cell::{self, Reader};
 use crate::network::topology::derived_port;
 use crate::network::topology::localport::places;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{FLOOD, priority};
 
 /// Adds the flows for all nodes of the switch.
 pub(super) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) {
     draft.own("Logical_Switch", switch, &datapath_name(reader, switch));
-    let (nodes, except) = (NodeSet::Domain(switch), None);
-    let scope = Scope::On { nodes, except };
-    let mut flows = draft.flows(Datapath::One(DatapathRef::switch(switch)), &scope);
+    let scope = Scope::domain(switch);
+    let mut flows = draft.flows(Datapath::switch(switch), &scope);
     let mut add = |stage, priority, matches: Expr, actions| {
         flows(stage, priority, Predicate::VlanPresent & matches, actions);
     };
@@ -42,10 +41,10 @@ pub(super) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
         return;
     };
     draft.own("Logical_Switch_Port", uuid, &port.name);
-    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    let datapath = Datapath::switch(port.switch);
     if port.localnet.is_some() {
-        let (nodes, except) = (NodeSet::Localnet(uuid), None);
-        port_security::admit_tagged(draft, datapath, &port, &Scope::On { nodes, except });
+        let scope = Scope::on(NodeSet::Localnet(uuid));
+        port_security::admit_tagged(draft, datapath, &port, &scope);
     }
     for place in places(reader, uuid) {
         let here = Scope::At(place.node);

@@ -22,7 +22,7 @@ use crate::cells::cell::{self, Reader};
 use crate::edge::announcement::{ADVERTISEMENT, discovery};
 use crate::network::model::SwitchPort;
 use crate::network::topology::switch_port::diagnostic;
-use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::logical_flow::Scope;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register::INPORT};
 use crate::punts::packet::kind::Kind;
@@ -49,8 +49,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
     });
     let (parents, keys): (Vec<_>, Vec<_>) = parents.unzip();
     draft.own("Logical_Switch_Port", uuid, &port.name);
-    let (nodes, except) = (NodeSet::Domain(port.switch), None);
-    let domain = Scope::On { nodes, except };
+    let domain = Scope::domain(port.switch);
     if !reader.is_empty(cell::RouterPortsOn(port.switch)) {
         let learned = (port.switch, switch, address);
         neighbour::learn_only_from(reader, draft, &domain, learned, &keys);

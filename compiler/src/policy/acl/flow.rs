@@ -75,10 +75,7 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
         shared(draft, stage).otherwise(to(past));
     }
     let datapath = Datapath::Every(DatapathKind::Switch);
-    let scope = Scope::On {
-        nodes: NodeSet::Policed,
-        except: None,
-    };
+    let scope = Scope::on(NodeSet::Policed);
     reassemble(draft, &scope);
     reply::compile(draft, &scope);
     let mut add = draft.flows(datapath, &scope);
@@ -268,10 +265,7 @@ fn to(stage: Stage) -> Vec<Action> {
 /// Returns the nodes that need the flows of an ACL.
 pub(crate) fn scope(acl: &Acl) -> Scope {
     let (groups, switches) = (acl.groups.clone(), acl.switches.clone());
-    Scope::On {
-        nodes: NodeSet::Grouped { groups, switches },
-        except: None,
-    }
+    Scope::on(NodeSet::Grouped { groups, switches })
 }
 
 /// Adds a flow with `conjunction` actions (`parts`), one for each conjunctive match that has a

@@ -25,7 +25,7 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{
     Draft, NewFlow, Target, datapath_key, physical_flow, port_key, tunnel_address, tunnel_to,
 };
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{INPORT, OFPORT, OUTPORT};
 use crate::pipeline::stage::Stage;
@@ -48,7 +48,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
     }
     let (matches, copies) = (Expr::True, true);
     let otherwise = Rule { matches, copies };
-    let (datapath, here) = (DatapathRef::switch(port.switch), Scope::At(node.clone()));
+    let (datapath, here) = (Datapath::switch(port.switch), Scope::At(node.clone()));
     for own in [PortSymbol::Inport, PortSymbol::Outport] {
         let (caller, stage) = match own {
             PortSymbol::Inport => (Stage::LsInCheckPortSec, Stage::LsInMirror),
@@ -63,7 +63,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
             draft.own(nb::LogicalSwitchPort::NAME, uuid, &port.name);
             let of_port = own.is(Arc::clone(&port.name));
             let unseen = of_port.clone() & passed.is(0);
-            let mut add = draft.flows(Datapath::One(datapath), &here);
+            let mut add = draft.flows(datapath, &here);
             add(caller, priority::TO_MIRRORS, unseen, vec![stage.enter()]);
             add(stage, priority::DEFAULT, of_port, vec![caller.enter()]);
         }
@@ -79,7 +79,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
                 let matches = at_port(&rule.matches, own, &port.name);
                 for (scope, matches) in by_residence(reader, here.clone(), &matches) {
                     let flow = NewFlow {
-                        datapath: Datapath::One(datapath),
+                        datapath,
                         stage,
                         priority,
                         matches: own.is(Arc::clone(&port.name)) & passed.is(number) & matches,

@@ -26,7 +26,7 @@ use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::pipeline::meter::{BANDWIDTHS, Bandwidth};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
-use crate::policy::rule_match::{at_port, by_residence, named_ports, nodes_of_router, on};
+use crate::policy::rule_match::{at_port, by_residence, named_ports, nodes_of_router};
 
 /// Writes the flows of a rule, on all switches that list it.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
@@ -74,7 +74,7 @@ pub(super) fn add_metered(
 /// bound, or leads to a router.
 pub(super) fn nodes_of_port(reader: &mut Reader<'_>, port: Uuid) -> Option<Scope> {
     match reader.read(cell::SwitchPort(port))?.localnet {
-        Some(_) => Some(on(NodeSet::Localnet(port))),
+        Some(_) => Some(Scope::on(NodeSet::Localnet(port))),
         None => Some(Scope::At(reader.read(cell::Place(port))?.node.clone())),
     }
 }
@@ -94,7 +94,7 @@ fn places(
     let named = named_ports(&rule.matches, own);
     let mut places = Vec::new();
     if named.is_none() {
-        let all = on(NodeSet::Domain(switch));
+        let all = Scope::domain(switch);
         places.push((datapath, stage, all, rule.matches.clone()));
     }
     for name in named.iter().flatten() {

@@ -15,7 +15,7 @@ use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::network::model::QOS_MAX_RATE;
 use crate::network::unit::draft::{Draft, NewFlow};
-use crate::output::logical_flow::{Datapath, DatapathRef};
+use crate::output::logical_flow::Datapath;
 use crate::pipeline::meter::Bandwidth;
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
@@ -52,7 +52,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let is_metered = Symbol::Reg0.bit(is_metered);
     draft.own(OWNER, uuid, &row.name);
     let flow = NewFlow {
-        datapath: Datapath::One(DatapathRef::switch(port.switch)),
+        datapath: Datapath::switch(port.switch),
         stage,
         priority: priority::PORT_RATE,
         matches: own.is(Arc::clone(&port.name)) & is_metered.is(0),

@@ -38,10 +38,7 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
         let flow = physical_flow(table, priority, matches, actions);
         draft.physical(&Scope::Everywhere, flow);
     });
-    let policed = Scope::On {
-        nodes: NodeSet::Policed,
-        except: None,
-    };
+    let policed = Scope::on(NodeSet::Policed);
     with_acls(&mut |table, priority, matches, actions| {
         draft.physical(&policed, physical_flow(table, priority, matches, actions));
     });

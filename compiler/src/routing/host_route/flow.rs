@@ -26,7 +26,7 @@ use crate::network::model::{Link, RouterPort};
 use crate::network::unit::draft::{Draft, datapath_name};
 use crate::network::unit::gateway;
 use crate::network::unit::location::destined_to;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::routing::route::flow::{Rank, route_priority, towards_destination};
 
@@ -49,7 +49,7 @@ pub(crate) fn gateways(reader: &mut Reader<'_>, draft: &mut Draft, router_port: 
     let Link::Switch { switch, .. } = router_port.link else {
         return;
     };
-    let router = Datapath::One(DatapathRef::router(router_port.router));
+    let router = Datapath::router(router_port.router);
     for own in router_port.gateways.iter().copied() {
         let askers = NodeSet::Switch(switch);
         gateway::answer(reader, draft, router_port, switch, askers, own);
@@ -60,7 +60,7 @@ pub(crate) fn gateways(reader: &mut Reader<'_>, draft: &mut Draft, router_port: 
 /// Routes packets to an address out of the router port, in a domain that is not plain.
 pub(crate) fn route(draft: &mut Draft, router_port: &RouterPort, address: IpAddr, domain: &Scope) {
     let host = IpNet::from(address);
-    let router = Datapath::One(DatapathRef::router(router_port.router));
+    let router = Datapath::router(router_port.router);
     draft.flows(router, domain)(
         Stage::LrInIpRouting,
         route_priority(host, Rank::Connected),

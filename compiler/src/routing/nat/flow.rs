@@ -43,7 +43,7 @@ use crate::network::unit::announce::{self, Translated};
 use crate::network::unit::draft::Draft;
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::{gateway, neighbour};
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::{is_answer, is_stateless};
 use crate::pipeline::stage::Stage;
@@ -127,8 +127,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         nodes.push(floating.node.clone());
     }
     for node in nodes {
-        let (router, here) = (DatapathRef::router(read.router), Scope::At(node));
-        let add = draft.flows(Datapath::One(router), &here);
+        let here = Scope::At(node);
+        let add = draft.flows(Datapath::router(read.router), &here);
         translate(add, &read, gateway.as_ref(), &others, condition.clone());
     }
     redirect_for(reader, draft, &read, floating.is_some());

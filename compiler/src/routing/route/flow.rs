@@ -40,7 +40,7 @@ use crate::network::unit::draft::{Draft, port_key};
 use crate::network::unit::host;
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::check_or_skip;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::register::ROUTE_TABLE;
 use crate::pipeline::stage::Stage;
@@ -84,11 +84,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
         Side::Source => Rank::Fallback,
     };
     let priority = route_priority(read.prefix, rank);
-    let scope = Scope::On {
-        nodes: NodeSet::Domain(read.router),
-        except: None,
-    };
-    let datapath = Datapath::One(DatapathRef::router(read.router));
+    let scope = Scope::domain(read.router);
+    let datapath = Datapath::router(read.router);
     let mut add = draft.flows(datapath, &scope);
     if count == 1 {
         add(Stage::LrInIpRouting, priority, matches, actions);
@@ -135,11 +132,8 @@ pub(crate) fn select_table(reader: &mut Reader<'_>, draft: &mut Draft, router_po
     let Some(number) = first.and_then(|first| port_key(reader, router, first)) else {
         return;
     };
-    let scope = Scope::On {
-        nodes: NodeSet::Domain(router),
-        except: None,
-    };
-    let datapath = Datapath::One(DatapathRef::router(router));
+    let scope = Scope::domain(router);
+    let datapath = Datapath::router(router);
     let stage = Stage::LrInIpRouting;
     let again = stage.enter();
     let select = vec![ROUTE_TABLE.set(number.get()), again];
@@ -161,7 +155,7 @@ fn compile_for_one_node(
     };
     draft.own("Logical_Router_Static_Route", route, "");
     let scope = Scope::At(node.clone());
-    let datapath = Datapath::One(DatapathRef::router(read.router));
+    let datapath = Datapath::router(read.router);
     let mut add = draft.flows(datapath, &scope);
     let (group, number) = (Symbol::Reg8.bits(0, 15), Symbol::Reg8.bits(16, 31));
     let priority = route_priority(read.prefix, Rank::Fallback);

@@ -38,7 +38,7 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, datapath_key, datapath_name, physical_flow};
 use crate::network::unit::fragments;
 use crate::network::unit::location::{destined_to, sent_from};
-use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::pipeline::register::{self, balancing};
 use crate::pipeline::stage::Stage;
@@ -95,7 +95,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, port: Uui
         let (replies, matches) = (sent.clone() & is_reply.is(1), sent & is_reply.is(0));
         let actions = through_first_candidate(reader, reroute);
         let place = (
-            of_router(reroute.router),
+            Datapath::router(reroute.router),
             Stage::LrInPolicy,
             rank(reroute.priority),
         );
@@ -227,14 +227,7 @@ pub(super) fn is_decided() -> Part {
 /// Returns the nodes with a port that a policy of this router reroutes.
 pub(super) fn nodes_of(reader: &mut Reader<'_>, router: Uuid) -> Scope {
     let (groups, switches) = (reader.members(cell::ReroutedGroups(router)), Vec::new());
-    Scope::On {
-        nodes: NodeSet::Grouped { groups, switches },
-        except: None,
-    }
-}
-
-pub(super) const fn of_router(router: Uuid) -> Datapath {
-    Datapath::One(DatapathRef::router(router))
+    Scope::on(NodeSet::Grouped { groups, switches })
 }
 
 /// Returns the priority of the flows for a policy with this priority.

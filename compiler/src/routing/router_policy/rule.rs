@@ -22,12 +22,13 @@ use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Sets, Symbol};
 use weft_schema::internal::holder::{HOST_ADDRESSES, TUNNEL_ADDRESSES};
 
-use super::flow::{is_decided, keep_route, nodes_of, of_router, rank, undecided};
+use super::flow::{is_decided, keep_route, nodes_of, rank, undecided};
 use super::model::{Effect, Rule, Verdict};
 use super::row::{self, TABLE};
 use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::{Draft, tunnel_address};
 use crate::network::unit::packet_length::check_or_skip;
+use crate::output::logical_flow::Datapath;
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
 use crate::policy::acl::row::listed_sets;
@@ -61,7 +62,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     };
     let actions = actions(reader, uuid, rule);
     for (scope, matches) in by_residence(reader, scope.clone(), &(pending & matches)) {
-        let mut add = draft.flows(of_router(router), &scope);
+        let mut add = draft.flows(Datapath::router(router), &scope);
         add(
             Stage::LrInPolicy,
             rank(policy.priority),
@@ -76,7 +77,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         for (hop, choice) in hops.iter().zip(0u16..) {
             let chosen = CHOOSER.is(own) & Symbol::Reg8.bits(16, 31).is(choice);
             let actions = [vec![CHOOSER.set(0)], way(reader, hop)].concat();
-            let mut add = draft.flows(of_router(router), &scope);
+            let mut add = draft.flows(Datapath::router(router), &scope);
             add(
                 Stage::LrInIpRoutingEcmp,
                 priority::POLICY_HOP,

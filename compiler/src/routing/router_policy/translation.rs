@@ -36,7 +36,7 @@ use crate::network::unit::draft::{Draft, datapath_key, physical_flow, tunnel_add
 use crate::network::unit::fragments;
 use crate::network::unit::location::sent_from;
 use crate::output::directive::Directive;
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::{self, resubmit};
 use crate::pipeline::register::OFPORT;
 use crate::pipeline::stage::Stage;
@@ -68,7 +68,7 @@ impl Host {
     }
 
     pub(super) const fn datapath(&self) -> Datapath {
-        Datapath::One(DatapathRef::switch(self.switch))
+        Datapath::switch(self.switch)
     }
 }
 

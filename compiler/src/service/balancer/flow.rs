@@ -42,7 +42,7 @@ use crate::network::model::Link;
 use crate::network::unit::draft::{Draft, datapath_name, physical_flow};
 use crate::network::unit::fragments::{self, Reassembly};
 use crate::network::unit::host::out_again;
-use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::track;
 use crate::pipeline::register::access;
 use crate::pipeline::register::balancing::SET;
@@ -61,11 +61,8 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     };
     let name = datapath_name(reader, switch);
     draft.own("Logical_Switch", switch, &name);
-    let scope = Scope::On {
-        nodes: NodeSet::Switch(switch),
-        except: None,
-    };
-    let mut add = draft.flows(Datapath::One(DatapathRef::switch(switch)), &scope);
+    let scope = Scope::on(NodeSet::Switch(switch));
+    let mut add = draft.flows(Datapath::switch(switch), &scope);
     // Packets from a router are in transit. A router's port has no conntrack zone.
     for router_port in reader.members(cell::RouterPortsOn(switch)) {
         let router_port = reader.read(cell::ParsedRouterPort(router_port));
@@ -224,10 +221,7 @@ fn set_number(reader: &mut Reader<'_>, set: Uuid) -> Option<u32> {
 
 /// Returns the nodes that have a port in one of these sets.
 fn nodes_of(sets: &[Uuid]) -> Scope {
-    Scope::On {
-        nodes: NodeSet::Balanced(sets.to_vec()),
-        except: None,
-    }
+    Scope::on(NodeSet::Balanced(sets.to_vec()))
 }
 
 const EVERY_SWITCH: Datapath = Datapath::Every(DatapathKind::Switch);

@@ -23,7 +23,7 @@ use crate::network::unit::draft::{
     Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
 use crate::output::directive::Directive;
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
 use crate::punts::packet::kind::Kind;
@@ -169,7 +169,7 @@ fn resolve_source(
         }
     };
     draft.add(NewFlow {
-        datapath: Datapath::One(DatapathRef::switch(port.switch)),
+        datapath: Datapath::switch(port.switch),
         stage,
         priority: priority::ANSWER,
         matches: inport(port.name.clone()) & request,

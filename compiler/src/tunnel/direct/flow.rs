@@ -35,7 +35,7 @@ use crate::network::unit::draft::{
 };
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::{ETHERNET, is_larger};
-use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
+use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, priority, table};
@@ -67,11 +67,8 @@ pub(crate) fn compile_location(
         return;
     };
     let prefixes = reader.members(cell::LocationPrefixes(router, node.clone()));
-    let scope = Scope::On {
-        nodes: NodeSet::Domain(router),
-        except: None,
-    };
-    let mut add = draft.flows(Datapath::One(DatapathRef::router(router)), &scope);
+    let scope = Scope::domain(router);
+    let mut add = draft.flows(Datapath::router(router), &scope);
     for network in &direct.networks {
         for both in prefixes.iter().filter_map(|it| common(*it, *network)) {
             let is_new = is_found().is(0) & is_decided().is(0);
@@ -98,7 +95,7 @@ pub(crate) fn exclude(
     if direct.is_some_and(|it| it.router == router) {
         let mtu = reader.read(cell::TunnelMtu).copied();
         let matches = is_decided().is(0) & destined_to(address.into());
-        let mut add = draft.flows(Datapath::One(DatapathRef::router(router)), scope);
+        let mut add = draft.flows(Datapath::router(router), scope);
         add(STAGE, priority::NOT_DIRECT, matches, take_tunnel(mtu));
     }
 }
@@ -124,7 +121,7 @@ pub(crate) fn compile_node(reader: &mut Reader<'_>, draft: &mut Draft, node: &No
     };
     let mut unit = NodeUnit {
         draft,
-        router: Datapath::One(DatapathRef::router(direct.router)),
+        router: Datapath::router(direct.router),
         key,
         here: Scope::At(node.clone()),
     };

@@ -42,7 +42,7 @@ use crate::network::topology::residence::node_of;
 use crate::network::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key};
 use crate::network::unit::fragments::{self, Reassembly};
 use crate::network::unit::location::{destined_to, sent_from};
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::condition;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL};
 use crate::pipeline::register::mode;
@@ -83,7 +83,7 @@ fn compile_at(
     let here = Scope::At(place.node.clone());
     let hosts = hosts(reader, port, &place.node);
     enter(draft, port, &here, &hosts, &terms);
-    let switch = Datapath::One(DatapathRef::switch(port.switch));
+    let switch = Datapath::switch(port.switch);
     let mut is_balanced = || reader.read(cell::BalancerSetOf(port.switch)).is_some();
     if terms.iter().any(|(_, term)| term.stage == Stage::LsInAcl) && is_balanced() {
         hairpin::commit_returned(&mut draft.flows(switch, &here), port);
@@ -151,7 +151,7 @@ fn enter(
 ) {
     let from = || inport(Arc::clone(&port.name));
     let to_it = || outport(Arc::clone(&port.name));
-    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    let datapath = Datapath::switch(port.switch);
     let mut add = draft.flows(datapath, here);
     let is_stateless = |stage| {
         let mut terms = terms.iter();
@@ -382,7 +382,7 @@ pub(crate) fn mark_host(
     node: &NodeName,
 ) {
     let here = Scope::At(node.clone());
-    let datapath = Datapath::One(DatapathRef::switch(host.switch));
+    let datapath = Datapath::switch(host.switch);
     let addresses = addresses(reader, host, node);
     // Only the first fragment has the source port, so it has to decide for the whole datagram.
     if let Some(from_host) = from_port(reader, host.switch, uuid) {

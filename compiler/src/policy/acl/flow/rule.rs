@@ -28,7 +28,7 @@ use super::{sample, scope, to};
 use crate::cells::cell::{self, Reader};
 use crate::network::topology::residence::node_of;
 use crate::network::unit::draft::{Draft, physical_flow};
-use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
+use crate::output::logical_flow::{Datapath, LogicalFlow, Owner, Scope};
 use crate::output::lowering::condition;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, priority};
@@ -49,10 +49,7 @@ fn limited(
     match (node_of(reader, port), scope, *is_resident) {
         (None, _, is_resident) => (!is_resident).then(|| scope.clone()),
         (Some(node), _, true) => Some(Scope::At(node)),
-        (Some(node), Scope::On { nodes, .. }, false) => Some(Scope::On {
-            nodes: nodes.clone(),
-            except: Some(node),
-        }),
+        (Some(node), Scope::On { nodes, .. }, false) => Some(Scope::all_but(nodes.clone(), node)),
         (Some(_), _, false) => Some(scope.clone()),
     }
 }
@@ -143,8 +140,7 @@ pub(crate) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, a
         true => vec![Datapath::Every(DatapathKind::Switch)],
         false => {
             let switches = switches_of(reader, &acl.owners).into_iter();
-            let switches = switches.map(|uuid| Datapath::One(DatapathRef::switch(uuid)));
-            switches.collect()
+            switches.map(Datapath::switch).collect()
         }
     };
     for form in &acl.logical_forms {

@@ -27,7 +27,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::Draft;
 use crate::network::unit::host::{PORTS, out_again, restore_source};
 use crate::network::unit::location::sent_from;
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::{self, HAIRPIN4, HAIRPIN6, SET};
 use crate::pipeline::stage::Stage;
@@ -97,7 +97,7 @@ fn from_other_address(
     let number = set_number(reader, set).filter(|_| claim.is_none_or(|it| it.port() == port))?;
     let here = Scope::At(reader.read(cell::Place(port))?.node.clone());
     let of_port = inport(reader.read(cell::SwitchPort(port))?.name.clone());
-    let mut flows = draft.flows(Datapath::One(DatapathRef::switch(switch)), &here);
+    let mut flows = draft.flows(Datapath::switch(switch), &here);
     let mut add = |stage, priority, matches, actions| {
         flows(stage, priority, of_port.clone() & matches, actions);
     };

@@ -34,7 +34,7 @@ use crate::network::unit::announce::{self, Translated};
 use crate::network::unit::draft::{Draft, NewFlow, Target, datapath_key, physical_flow};
 use crate::network::unit::fragments::{self, Reassembly};
 use crate::network::unit::location::sent_from;
-use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register};
@@ -79,7 +79,7 @@ fn compile_home(
     forced: Option<&[(Expr, IpAddr)]>,
 ) {
     Reassembly::RouterBalancer.compile(draft, scope);
-    let mut add = draft.flows(Datapath::One(DatapathRef::router(router)), scope);
+    let mut add = draft.flows(Datapath::router(router), scope);
     let translate = |side, address| {
         let ports = None;
         vec![Action::CtNat {
@@ -238,7 +238,7 @@ fn balance(
     address: &VirtualAddress,
 ) {
     let (vip, endpoints) = (address.vip, &address.endpoints);
-    let datapath = Datapath::One(DatapathRef::router(*router));
+    let datapath = Datapath::router(*router);
     let track = Action::CtNat {
         side: NatSide::Destination,
         address: None,
