@@ -85,10 +85,7 @@ impl Answer {
     #[must_use]
     pub fn unknown(reason: &str) -> Answer {
         Answer::of(
-            vec![Finding::new(
-                Level::Unknown,
-                format!("Not known: {reason}."),
-            )],
+            vec![Finding::unknown(format!("Not known: {reason}."))],
             json!({}),
         )
     }
@@ -162,10 +159,8 @@ fn json_line(value: &Value) -> String {
 fn failed(failure: &Failure, snapshot: &Facts) -> Answer {
     let facts = json!({ "nearest": failure.nearest });
     if let Some(first) = snapshot.problems.first() {
-        let finding = Finding::new(
-            Level::Problem,
-            format!("{} has no network: weft refused it.", first.object),
-        );
+        let finding =
+            Finding::problem(format!("{} has no network: weft refused it.", first.object));
         return Answer::of(
             vec![finding.with(snapshot.problems.iter().map(|it| &it.message))],
             facts,
@@ -173,7 +168,7 @@ fn failed(failure: &Failure, snapshot: &Facts) -> Answer {
     }
     let nearest =
         (!failure.nearest.is_empty()).then(|| format!("Nearest: {}.", list(&failure.nearest)));
-    let finding = Finding::new(Level::Problem, &failure.message).with(nearest);
+    let finding = Finding::problem(&failure.message).with(nearest);
     Answer {
         exit: Exit::Usage,
         ..Answer::of(vec![finding], facts)
@@ -183,18 +178,10 @@ fn failed(failure: &Failure, snapshot: &Facts) -> Answer {
 /// Reasons why the facts may be outdated or incomplete.
 fn caveats(snapshot: &Facts) -> impl Iterator<Item = Finding> {
     let blind = snapshot.source_trouble.iter().map(|reason| {
-        Finding::new(
-            Level::Problem,
-            format!("weft receives no changes: {reason}."),
-        )
-        .with(["The nodes keep their flows. New pods get no network."])
+        Finding::problem(format!("weft receives no changes: {reason}."))
+            .with(["The nodes keep their flows. New pods get no network."])
     });
-    blind.chain(
-        snapshot
-            .gaps
-            .iter()
-            .map(|gap| Finding::new(Level::Unknown, gap)),
-    )
+    blind.chain(snapshot.gaps.iter().map(Finding::unknown))
 }
 
 /// The problems of objects and rows.

@@ -53,7 +53,7 @@ pub(crate) fn findings(all: &[BgpSession]) -> Vec<Finding> {
         let Some(first) = sessions.first() else {
             let summary =
                 format!("Only another replica on this host knows the session of {title}.");
-            findings.push(Finding::new(Level::Unknown, summary));
+            findings.push(Finding::unknown(summary));
             continue;
         };
         let down = Vec::from_iter(sessions.iter().filter(|it| !it.is_established));
@@ -87,7 +87,7 @@ pub(crate) fn findings(all: &[BgpSession]) -> Vec<Finding> {
     }
     if !fine.is_empty() {
         let summary = format!("BGP announces {}.", list(&fine));
-        findings.push(Finding::new(Level::Fine, summary));
+        findings.push(Finding::fine(summary));
     }
     findings
 }

@@ -120,17 +120,12 @@ impl Crossing<'_> {
                 let doubt = format!(
                     "Not known: whether {way} carries it. To ask all replicas, run: kubectl weft trace"
                 );
-                Finding::new(Level::Warning, &path.end)
-                    .with([doubt])
-                    .with(&path.notes)
+                Finding::warning(&path.end).with([doubt]).with(&path.notes)
             }
-            (false, true) => Finding::new(Level::Problem, format!("Lost: {way} carries no probe.")),
-            _ => Finding::new(
-                Level::Unknown,
-                format!("Not known: whether {way} carries it."),
-            )
-            .with([&path.end])
-            .with(refusal.map(|(node, reason)| format!("{node}: {reason}."))),
+            (false, true) => Finding::problem(format!("Lost: {way} carries no probe.")),
+            _ => Finding::unknown(format!("Not known: whether {way} carries it."))
+                .with([&path.end])
+                .with(refusal.map(|(node, reason)| format!("{node}: {reason}."))),
         })
     }
 }

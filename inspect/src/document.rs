@@ -57,6 +57,22 @@ impl Finding {
         }
     }
 
+    pub(crate) fn problem(summary: impl Into<String>) -> Finding {
+        Finding::new(Level::Problem, summary)
+    }
+
+    pub(crate) fn unknown(summary: impl Into<String>) -> Finding {
+        Finding::new(Level::Unknown, summary)
+    }
+
+    pub(crate) fn warning(summary: impl Into<String>) -> Finding {
+        Finding::new(Level::Warning, summary)
+    }
+
+    pub(crate) fn fine(summary: impl Into<String>) -> Finding {
+        Finding::new(Level::Fine, summary)
+    }
+
     pub(crate) fn with(mut self, details: impl IntoIterator<Item = impl Into<String>>) -> Finding {
         self.details.extend(details.into_iter().map(Into::into));
         self

@@ -122,46 +122,27 @@ pub(crate) fn findings(
         .unserved
         .iter()
         .map(|it| format!("{} (router {})", it.address, it.router));
+    let fine = |start: &str, names| line(Level::Fine, start, names);
+    let warning = |start: &str, names| line(Level::Warning, start, names);
+    let no_node = |start: &str, names| Some(line(Level::Problem, start, names)?.with([NO_NODE]));
+    let unknown = |start: &str, names| line(Level::Unknown, start, names);
     let lines = [
-        line(Level::Warning, "BFD is down with", hops_that(false)).map(|it| it.with([REMEDY])),
-        line(Level::Fine, "BFD is up with", hops_that(true)),
-        line(Level::Fine, "Routers translate", translated(true)),
-        line(
-            Level::Fine,
-            "Routers share",
-            fronts(&routers.shared, "among"),
-        ),
-        line(
-            Level::Fine,
-            "Routers forward",
-            fronts(&routers.balanced, "to"),
-        ),
-        line(Level::Fine, "Users have disabled", list(&routers.disabled)),
-        line(
-            Level::Problem,
-            "No node translates for router",
-            list(&routers.cut_off),
-        )
-        .map(|it| it.with([NO_NODE])),
-        line(
-            Level::Problem,
+        warning("BFD is down with", hops_that(false)).map(|it| it.with([REMEDY])),
+        fine("BFD is up with", hops_that(true)),
+        fine("Routers translate", translated(true)),
+        fine("Routers share", fronts(&routers.shared, "among")),
+        fine("Routers forward", fronts(&routers.balanced, "to")),
+        fine("Users have disabled", list(&routers.disabled)),
+        no_node("No node translates for router", list(&routers.cut_off)),
+        no_node(
             "No packet from outside reaches router",
             list(&routers.stranded),
-        )
-        .map(|it| it.with([NO_NODE])),
-        line(
-            Level::Warning,
-            "Nothing is outside router",
-            list(&routers.isolated),
-        )
-        .map(|it| it.with([NO_OUTSIDE])),
-        line(Level::Warning, "No route leads from", list(unrouted)).map(|it| it.with([NO_ROUTE])),
-        line(Level::Warning, "No endpoint is behind", list(unserved)),
-        line(
-            Level::Unknown,
-            "No node is known to translate",
-            translated(false),
         ),
+        warning("Nothing is outside router", list(&routers.isolated))
+            .map(|it| it.with([NO_OUTSIDE])),
+        warning("No route leads from", list(unrouted)).map(|it| it.with([NO_ROUTE])),
+        warning("No endpoint is behind", list(unserved)),
+        unknown("No node is known to translate", translated(false)),
     ];
     lines.into_iter().flatten().collect()
 }

@@ -305,7 +305,7 @@ pub(crate) fn findings<'a>(
         let names = list(unrouted.iter().map(|held| held.describe()));
         let summary = format!("Not known whether packets arrive where weft announces {names}.");
         // A warning, because a working static route must not fail `weft doctor` for ever.
-        Finding::new(Level::Warning, summary).with([NO_ROUTE])
+        Finding::warning(summary).with([NO_ROUTE])
     });
     let finding = |(state, is_routed)| {
         let some = all.iter().filter(|held| held.is_routed == is_routed);

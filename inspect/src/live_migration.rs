@@ -6,7 +6,7 @@ use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 use weft_untrusted::printable;
 
-use crate::document::{Finding, Level};
+use crate::document::Finding;
 
 /// A port with an interface on two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub(crate) fn findings(migrations: &[Migration]) -> impl Iterator<Item = Finding
     });
     let more = migrations.len().checked_sub(SHOWN).filter(|it| *it > 0);
     let more = more.map(|more| format!("{more} more ports are migrating."));
-    lines.chain(more).map(|it| Finding::new(Level::Fine, it))
+    lines.chain(more).map(Finding::fine)
 }
 
 /// Returns the note of a trace that ends at this port, if its row requests two nodes.

@@ -95,7 +95,7 @@ impl Coverage {
     pub(crate) fn finding(&self, subject: &str) -> Finding {
         let Some(since_ms) = self.since_ms else {
             let reason = "The setting `connections` is off, or no switch is connected.";
-            return Finding::new(Level::Unknown, "No node records connections").with([reason]);
+            return Finding::unknown("No node records connections").with([reason]);
         };
         let since = match self.now_ms.saturating_sub(since_ms) {
             0..86_400_000 => format!("since {} UTC", time_of_day(since_ms)),

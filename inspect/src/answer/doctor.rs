@@ -24,12 +24,12 @@ pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !exam.covers(it)));
     findings.extend(unknown_nodes(snapshot, "tunnels", &unknown));
     if snapshot.nodes.is_empty() {
-        findings.push(Finding::new(Level::Unknown, "Nodes: weft knows none."));
+        findings.push(Finding::unknown("Nodes: weft knows none."));
     } else if findings.is_empty() {
-        findings.push(Finding::new(
-            Level::Fine,
-            format!("Nodes: {0} of {0} work.", snapshot.nodes.len()),
-        ));
+        findings.push(Finding::fine(format!(
+            "Nodes: {0} of {0} work.",
+            snapshot.nodes.len()
+        )));
     }
     findings.extend(crossings(exam));
     findings.extend(snapshot.network.encryption.as_ref().map(|it| it.finding()));
@@ -40,7 +40,7 @@ pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     if exam.replicas.is_empty() {
         let summary =
             "Certificates, clocks and versions: not known, because no replica has reported them.";
-        findings.push(Finding::new(Level::Unknown, summary));
+        findings.push(Finding::unknown(summary));
     } else {
         findings.extend([certificates(snapshot, now_ms), clocks(exam), versions(exam)]);
     }
@@ -105,12 +105,12 @@ fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
         |(pairs, fault, remedy)| {
             let names = list(pairs.iter().map(name));
             let summary = format!("{title}: {} of {all} {fault}: {names}.", pairs.len());
-            Finding::new(Level::Problem, summary).with([remedy])
+            Finding::problem(summary).with([remedy])
         },
     ));
     if findings.is_empty() && all > 0 {
         let summary = format!("{title}: {all} of {all} carry {full}.");
-        findings.push(Finding::new(Level::Fine, summary));
+        findings.push(Finding::fine(summary));
     }
     findings
 }
@@ -127,7 +127,7 @@ fn certificates(snapshot: &Facts, now_ms: u64) -> Finding {
         return first;
     }
     let summary = format!("Certificates: not known without a connection to {unseen}.");
-    Finding::new(Level::Unknown, summary)
+    Finding::unknown(summary)
 }
 
 fn first_expiry(exam: &Examined, now_ms: u64) -> Finding {
@@ -138,7 +138,7 @@ fn first_expiry(exam: &Examined, now_ms: u64) -> Finding {
         .map(|(node, time)| (format!("node {node}"), time));
     let expiries = of_nodes.chain(expiries.map(|(authority, time)| (authority.clone(), time)));
     let Some((authority, expiry)) = expiries.min_by_key(|it| it.1) else {
-        return Finding::new(Level::Fine, "Certificates: none are in use.");
+        return Finding::fine("Certificates: none are in use.");
     };
     let left = u64::try_from(*expiry)
         .unwrap_or(0)
@@ -149,31 +149,24 @@ fn first_expiry(exam: &Examined, now_ms: u64) -> Finding {
         duration(left)
     );
     match left {
-        0 => Finding::new(
-            Level::Problem,
-            format!("Certificates: one for {authority} has expired. Renew it."),
-        ),
-        1..WEEK_MS => Finding::new(Level::Warning, expires).with(["Renew it."]),
-        _ => Finding::new(Level::Fine, expires),
+        0 => Finding::problem(format!(
+            "Certificates: one for {authority} has expired. Renew it."
+        )),
+        1..WEEK_MS => Finding::warning(expires).with(["Renew it."]),
+        _ => Finding::fine(expires),
     }
 }
 
 fn clocks(exam: &Examined) -> Finding {
     match exam.skew_ms {
-        0..SKEW_MS => Finding::new(
-            Level::Fine,
-            format!(
-                "Clocks: this machine agrees with {}.",
-                count(exam.replicas.len(), "replica")
-            ),
-        ),
-        skew => Finding::new(
-            Level::Warning,
-            format!(
-                "Clocks: a replica differs from this machine by {}.",
-                duration(skew)
-            ),
-        )
+        0..SKEW_MS => Finding::fine(format!(
+            "Clocks: this machine agrees with {}.",
+            count(exam.replicas.len(), "replica")
+        )),
+        skew => Finding::warning(format!(
+            "Clocks: a replica differs from this machine by {}.",
+            duration(skew)
+        ))
         .with(["New certificates may be refused. Check the time service of both."]),
     }
 }

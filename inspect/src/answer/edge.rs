@@ -1,6 +1,6 @@
 //! The findings about the network's edge that `weft status` and `weft doctor` share.
 
-use crate::document::{Finding, Level};
+use crate::document::Finding;
 use crate::facts::NetworkFacts;
 use crate::holders::{Held, State};
 use crate::words::list;
@@ -25,7 +25,7 @@ pub(super) fn announcements(network: &NetworkFacts) -> Vec<Finding> {
 pub(super) fn duplicates(network: &NetworkFacts) -> Option<Finding> {
     let addresses = list(&network.duplicates);
     let summary = format!("Another machine may get the clients of {addresses}.");
-    (!addresses.is_empty()).then(|| Finding::new(Level::Warning, summary).with([DUPLICATE]))
+    (!addresses.is_empty()).then(|| Finding::warning(summary).with([DUPLICATE]))
 }
 
 /// Returns the findings about the translations and next hops of routers that clients have written.

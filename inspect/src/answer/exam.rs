@@ -47,8 +47,8 @@ impl Answer {
     ) -> Answer {
         let summary = format!("Captured {} at {pod}.", count(packets, "packet"));
         self.blocks.push(Block::Finding(match missed {
-            0 => Finding::new(Level::Fine, summary),
-            _ => Finding::new(Level::Warning, summary).with([format!(
+            0 => Finding::fine(summary),
+            _ => Finding::warning(summary).with([format!(
                 "{missed} more were not copied: the limit is {CAPTURE_RATE} per second. Select fewer with --port."
             )]),
         }));
@@ -97,13 +97,8 @@ pub(super) fn unknown_nodes(snapshot: &Facts, what: &str, names: &[&String]) -> 
         .iter()
         .take(3)
         .map(|name| excuse(snapshot, name) + ".");
-    (!names.is_empty()).then(|| {
-        Finding::new(
-            Level::Unknown,
-            format!("Not known: {what} of {}.", list(names)),
-        )
-        .with(excuses)
-    })
+    (!names.is_empty())
+        .then(|| Finding::unknown(format!("Not known: {what} of {}.", list(names))).with(excuses))
 }
 
 fn drops(snapshot: &Facts) -> Answer {
@@ -162,7 +157,7 @@ fn samples(snapshot: &Facts, seconds: u16) -> Answer {
             name(&it.from),
             why(it.reason)
         );
-        Finding::new(Level::Problem, summary).with([remedy(it)])
+        Finding::problem(summary).with([remedy(it)])
     });
     let worst = worst.or_else(|| limited(snapshot));
     let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !snapshot.exam.covers(it)));
@@ -202,7 +197,7 @@ fn limited(snapshot: &Facts) -> Option<Finding> {
 
 fn rate_finding(node: &str, reason: DropReason, rate: u64) -> Finding {
     let summary = format!("{node} drops {rate} packets per minute: {}.", why(reason));
-    Finding::new(Level::Problem, summary)
+    Finding::problem(summary)
 }
 
 fn with_table(
@@ -214,7 +209,7 @@ fn with_table(
 ) -> Answer {
     let mut findings = Vec::from_iter(findings.into_iter().flatten());
     if findings.is_empty() {
-        findings.push(Finding::new(Level::Fine, fine));
+        findings.push(Finding::fine(fine));
     }
     let mut answer = Answer::of(findings, facts);
     if !rows.is_empty() {
@@ -267,9 +262,9 @@ fn flows(snapshot: &Facts, node: &str, selection: &Flows) -> Answer {
         .unwrap_or_default();
     let finding = match entries.iter().filter(|it| it.drift.is_some()).count() {
         0 if entries.is_empty() && !selection.is_drift_only => {
-            Finding::new(Level::Fine, format!("{node} needs no flows{of}."))
+            Finding::fine(format!("{node} needs no flows{of}."))
         }
-        0 => Finding::new(Level::Fine, format!("{node} has the compiled flows{of}.")),
+        0 => Finding::fine(format!("{node} has the compiled flows{of}.")),
         differences => {
             let mut details = snapshot
                 .nodes
@@ -279,13 +274,10 @@ fn flows(snapshot: &Facts, node: &str, selection: &Flows) -> Answer {
             if details.is_empty() {
                 details.push("A change may be on its way. If the difference stays, look for another writer: weft changes".to_owned());
             }
-            Finding::new(
-                Level::Problem,
-                format!(
-                    "{node} has {} from the compiled flows{of}.",
-                    count(differences, "difference")
-                ),
-            )
+            Finding::problem(format!(
+                "{node} has {} from the compiled flows{of}.",
+                count(differences, "difference")
+            ))
             .with(details)
         }
     };

@@ -129,8 +129,7 @@ impl NodeFacts {
 }
 
 pub(super) fn answer(snapshot: &Facts) -> Answer {
-    let mut nodes = Vec::from_iter(&snapshot.nodes);
-    nodes.sort_by_key(|(_, node)| node.state());
+    let nodes = worst_first(snapshot);
     let exit = nodes
         .first()
         .map_or(Exit::Fine, |worst| worst.1.level().into());
@@ -146,6 +145,12 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
         blocks: vec![Block::Table(headings, rows)],
         facts: json!({ "nodes": BTreeMap::from_iter(views) }),
     }
+}
+
+fn worst_first(snapshot: &Facts) -> Vec<(&String, &NodeFacts)> {
+    let mut nodes = Vec::from_iter(&snapshot.nodes);
+    nodes.sort_by_key(|(_, node)| node.state());
+    nodes
 }
 
 fn row(name: &str, node: &NodeFacts) -> Vec<String> {
@@ -170,20 +175,15 @@ fn row(name: &str, node: &NodeFacts) -> Vec<String> {
 
 /// A finding for each node with a problem, the worst first.
 pub(super) fn problems(snapshot: &Facts) -> Vec<Finding> {
-    let mut nodes = Vec::from_iter(
-        snapshot
-            .nodes
-            .iter()
-            .filter(|it| it.1.state() < State::Elsewhere),
-    );
-    nodes.sort_by_key(|(_, node)| node.state());
-    let findings = nodes.into_iter().map(|(name, node)| {
+    let nodes = worst_first(snapshot).into_iter();
+    let nodes = nodes.filter(|it| it.1.state() < State::Elsewhere);
+    let findings = nodes.map(|(name, node)| {
         let summary = format!(
             "Node {name} {}; it has {}.",
             node.predicate(),
             count(node.pods, "pod")
         );
-        Finding::new(Level::Problem, summary)
+        Finding::problem(summary)
             .with(node.details())
             .with(last_heard(snapshot, name))
     });
@@ -195,7 +195,7 @@ pub(super) fn folded(mut problems: Vec<Finding>) -> Vec<Finding> {
     if let more @ 1.. = problems.len().saturating_sub(SHOWN) {
         problems.truncate(SHOWN);
         let summary = format!("{}: weft nodes lists them.", count(more, "more node"));
-        problems.push(Finding::new(Level::Problem, summary));
+        problems.push(Finding::problem(summary));
     }
     problems
 }

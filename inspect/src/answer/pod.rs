@@ -8,7 +8,7 @@
 use serde_json::json;
 
 use super::{Answer, warnings};
-use crate::document::{Block, Finding, Level};
+use crate::document::{Block, Finding};
 use crate::facts::Facts;
 use crate::legacy::snapshot as for_scripts;
 use crate::shared::Pod;
@@ -18,29 +18,24 @@ pub(super) fn answer(pod: &Pod, snapshot: &Facts, now_ms: u64) -> Answer {
     let (name, on) = (&pod.name, pod.node.as_deref().unwrap_or("any node"));
     let node = snapshot.nodes.get(on);
     let verdict = match node.filter(|node| node.is_in_doubt()) {
-        _ if snapshot.is_offline => Finding::new(
-            Level::Unknown,
-            format!("{name} may be attached on {on}; no controller was asked."),
-        ),
-        Some(node) => Finding::new(
-            Level::Unknown,
-            format!("{name} is on {on}, which {}.", node.predicate()),
-        )
-        .with(node.details()),
+        _ if snapshot.is_offline => Finding::unknown(format!(
+            "{name} may be attached on {on}; no controller was asked."
+        )),
+        Some(node) => Finding::unknown(format!("{name} is on {on}, which {}.", node.predicate()))
+            .with(node.details()),
         None if snapshot.network.whereabouts.is_some() => {
-            Finding::new(Level::Unknown, format!("{name} has no node of its own."))
+            Finding::unknown(format!("{name} has no node of its own."))
                 .with(&snapshot.network.whereabouts)
         }
         None if pod.ofport.is_none() && !pod.refused_claims.is_empty() => {
-            Finding::new(Level::Problem, format!("{name} is not attached."))
-                .with(&pod.refused_claims)
+            Finding::problem(format!("{name} is not attached.")).with(&pod.refused_claims)
         }
         None if pod.ofport.is_none() => {
-            Finding::new(Level::Problem, format!("{name} is not attached.")).with([format!(
+            Finding::problem(format!("{name} is not attached.")).with([format!(
                 "No interface on {on} has its port. If it is a pod, its Events have the reason."
             )])
         }
-        None => Finding::new(Level::Fine, format!("{name} is connected on {on}.")),
+        None => Finding::fine(format!("{name} is connected on {on}.")),
     };
     let serves = pod
         .serves

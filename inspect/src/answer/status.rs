@@ -19,10 +19,7 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     if !snapshot.is_ready {
         // No switch is dialled before there are flows for it.
         of_nodes.clear();
-        findings.push(Finding::new(
-            Level::Unknown,
-            format!("Not ready: {NOT_READY}."),
-        ));
+        findings.push(Finding::unknown(format!("Not ready: {NOT_READY}.")));
     }
     let empty = snapshot
         .problem_counts
@@ -56,7 +53,7 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     findings.extend(of_addresses);
     findings.extend(live_migration::findings(&snapshot.network.migrations));
     findings.extend(snapshot.empty_services.iter().map(|(name, reason)| {
-        Finding::new(Level::Problem, format!("Service {name} has no endpoints.")).with(reason)
+        Finding::problem(format!("Service {name} has no endpoints.")).with(reason)
     }));
     findings.extend(more(
         Level::Problem,
@@ -77,10 +74,9 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
         .filter(|it| it.1.state() == State::Elsewhere);
     let others = list(others.map(|(name, _)| name));
     if !others.is_empty() {
-        findings.push(Finding::new(
-            Level::Unknown,
-            format!("Only another replica knows the switches of {others}."),
-        ));
+        findings.push(Finding::unknown(format!(
+            "Only another replica knows the switches of {others}."
+        )));
     }
     findings.sort_by_key(|finding| finding.level);
     let level = findings.first().map_or(Level::Fine, |worst| worst.level);
@@ -142,7 +138,7 @@ fn floods(snapshot: &Facts) -> Option<Finding> {
     let ports = list(&snapshot.network.flooding);
     let summary = format!("Too many DHCP or DNS requests come from {ports}.");
     let details = "Its switch drops those above the limit, and other ports are not affected.";
-    (!ports.is_empty()).then(|| Finding::new(Level::Warning, summary).with([details]))
+    (!ports.is_empty()).then(|| Finding::warning(summary).with([details]))
 }
 
 /// The limit of a verdict without problems. It is no finding, which would change the exit status.

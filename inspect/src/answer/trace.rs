@@ -43,7 +43,7 @@ pub(super) fn answer(traced: &TraceFacts, snapshot: &Facts) -> Answer {
         (None, _) => {
             let summary = format!("Delivered on all {} paths: to {receivers}.", good.len());
             let notes = BTreeSet::from_iter(good.iter().flat_map(|it| &it.0.details));
-            findings.push(Finding::new(Level::Fine, summary).with(notes));
+            findings.push(Finding::fine(summary).with(notes));
         }
         (Some((worst, _)), _) => {
             let summary = format!(
@@ -124,16 +124,14 @@ pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &TraceFacts) 
 /// The verdict about one path.
 pub(crate) fn path_finding(path: &PathFacts, snapshot: &Facts) -> Finding {
     if path.is_open {
-        return Finding::new(Level::Unknown, &path.end).with(&path.notes);
+        return Finding::unknown(&path.end).with(&path.notes);
     }
     if !path.is_delivered {
         let reason = path
             .empty_service
             .as_ref()
             .and_then(|it| snapshot.empty_services.get(it)?.as_ref());
-        return Finding::new(Level::Problem, &path.end)
-            .with(reason)
-            .with(&path.notes);
+        return Finding::problem(&path.end).with(reason).with(&path.notes);
     }
     let mut nodes = path
         .nodes
@@ -151,21 +149,17 @@ pub(crate) fn path_finding(path: &PathFacts, snapshot: &Facts) -> Finding {
         return unseen(path, snapshot).unwrap_or_else(|| arrival(path, snapshot));
     };
     let receiver = receiver_of(path).unwrap_or_default();
-    Finding::new(
-        Level::Unknown,
-        format!("Not known: {name} {}.", node.predicate()),
-    )
-    .with([format!(
-        "With its flows in place, the packet would reach {receiver}."
-    )])
-    .with(node.details())
+    Finding::unknown(format!("Not known: {name} {}.", node.predicate()))
+        .with([format!(
+            "With its flows in place, the packet would reach {receiver}."
+        )])
+        .with(node.details())
 }
 
 /// The verdict about a path that the flows deliver, if a step outside the switches is in doubt.
 fn unseen(path: &PathFacts, snapshot: &Facts) -> Option<Finding> {
-    let unknown = |what: String| {
-        Finding::new(Level::Unknown, format!("Not known: whether {what}.")).with([&path.end])
-    };
+    let unknown =
+        |what: String| Finding::unknown(format!("Not known: whether {what}.")).with([&path.end]);
     let sessions = &snapshot.network.sessions;
     let lacks_route = |address: &IpAddr| {
         !snapshot.is_offline && sessions.iter().all(|it| !it.routed.contains(address))
@@ -188,18 +182,17 @@ fn unseen(path: &PathFacts, snapshot: &Facts) -> Option<Finding> {
 
 /// The verdict about a path that delivers, with the answer to `--send`.
 fn arrival(path: &PathFacts, snapshot: &Facts) -> Finding {
-    let delivered = Finding::new(Level::Fine, &path.end).with(&path.notes);
+    let delivered = Finding::fine(&path.end).with(&path.notes);
     let (Some(socket), Some(receiver), Some(node)) =
         (&path.socket, receiver_of(path), path.nodes.last())
     else {
         return delivered;
     };
-    let unknown = |reason: &str| {
-        Finding::new(Level::Unknown, format!("Not known: {reason}.")).with([&path.end])
-    };
+    let unknown =
+        |reason: &str| Finding::unknown(format!("Not known: {reason}.")).with([&path.end]);
     match snapshot.exam.listening.get(socket) {
         Some(true) => delivered.with([format!("A program listens on {socket}.")]),
-        Some(false) => Finding::new(Level::Problem, format!("Refused by {receiver}: no program listens on {socket}."))
+        Some(false) => Finding::problem(format!("Refused by {receiver}: no program listens on {socket}."))
             .with(["The network delivers the packet. Check the port, and that the program does not listen on localhost alone."]),
         None if snapshot.is_offline => unknown("--send needs a controller"),
         None if snapshot.exam.covers(node) => unknown(&format!("{receiver} has not answered a probe of {socket}"))

@@ -170,7 +170,7 @@ pub(super) async fn node(request: &Request<'_, impl Controllers>, name: &str) ->
         let mut names = Vec::from_iter(snapshot.nodes.keys());
         names.sort_by_cached_key(|known| strsim::osa_distance(known, &text(name)));
         return Ok(html! {
-            (title(&Finding::new(Level::Problem, format!("No node is named {name}."))))
+            (title(&Finding::problem(format!("No node is named {name}."))))
             @for nearest in names.iter().take(3) { p { (link("/node", nearest)) } }
         });
     };

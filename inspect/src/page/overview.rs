@@ -52,7 +52,7 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
             .filter(|it| it.level != Level::Fine),
     );
     let verdict = match urgent.first() {
-        None => Finding::new(Level::Fine, "Nothing needs attention."),
+        None => Finding::fine("Nothing needs attention."),
         Some(it) if it.level == Level::Warning => {
             Finding::new(it.level, "The nodes work, but some objects have errors.")
         }
