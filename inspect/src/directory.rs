@@ -269,6 +269,19 @@ impl Directory {
             .filter_map(|port| self.ports.get(port).map(AsRef::as_ref))
     }
 
+    pub(crate) fn router_ports_of(
+        &self,
+        router: &nb::LogicalRouter,
+    ) -> impl Iterator<Item = &nb::LogicalRouterPort> + Clone {
+        let ports = router.ports.iter();
+        ports.filter_map(|it| self.router_ports.get(it).map(AsRef::as_ref))
+    }
+
+    /// `None` if no interface has the port.
+    pub(crate) fn binding_of(&self, port: &LogicalSwitchPort) -> Option<&Binding> {
+        self.bindings.get(port.name.as_str())
+    }
+
     /// Namespace and name of every Service, and whether it has an endpoint.
     pub(crate) fn services(&self) -> FxHashMap<(&str, &str), bool> {
         let mut services = FxHashMap::default();

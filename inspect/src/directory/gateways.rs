@@ -134,8 +134,8 @@ impl Directory {
     /// The next hops of the routers with this name whose sessions are down.
     pub(crate) fn down_hops_of(&self, router: &str) -> Vec<IpAddr> {
         let routers = self.routers.values().filter(|it| it.name == router);
-        let ports = routers.flat_map(|it| &it.ports);
-        let ports = Vec::from_iter(ports.filter_map(|it| Some(&self.router_ports.get(it)?.name)));
+        let ports = routers.flat_map(|it| self.router_ports_of(it));
+        let ports = Vec::from_iter(ports.map(|it| &it.name));
         let hops = self.watched_hops().into_iter();
         let down = hops.filter(|it| !it.is_up && ports.contains(&&it.port));
         down.map(|it| it.address).collect()

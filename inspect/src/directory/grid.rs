@@ -25,10 +25,7 @@ impl Directory {
     ) -> Grid {
         let (columns, column_of) = self.columns(nodes, alone);
         let routers = self.routers.values().flat_map(|router| {
-            let ports = router
-                .ports
-                .iter()
-                .filter_map(|port| self.router_ports.get(port));
+            let ports = self.router_ports_of(router);
             ports.map(|port| (&port.name, &router.name))
         });
         let routers = FxHashMap::from_iter(routers);
@@ -138,10 +135,7 @@ impl Directory {
             name: name_of(port),
             port: port.name.clone(),
             node: Some(node.to_owned()),
-            ofport: self
-                .bindings
-                .get(port.name.as_str())
-                .map(|it| it.ofport.get()),
+            ofport: self.binding_of(port).map(|it| it.ofport.get()),
             addresses: ips_of(port).iter().map(ToString::to_string).collect(),
             ..Pod::default()
         });
@@ -154,7 +148,7 @@ impl Directory {
         if port.options.contains_key(keys::HOST) || port.options.contains_key(keys::PEERS) {
             return None;
         }
-        match self.bindings.get(port.name.as_str()) {
+        match self.binding_of(port) {
             Some(binding) => Some((binding.node.as_str(), true)),
             None => Some((requested_node(port)?, false)),
         }

@@ -12,7 +12,6 @@ use crate::shared::Pod;
 
 impl Directory {
     pub(crate) fn describe(&self, port: &LogicalSwitchPort) -> Pod {
-        let binding = self.bindings.get(port.name.as_str());
         let switch = self.switch_of(port);
         let groups = self
             .groups
@@ -25,7 +24,7 @@ impl Directory {
             name: name_of(port),
             port: port.name.clone(),
             node: self.node_of(port),
-            ofport: binding.map(|it| it.ofport.get()),
+            ofport: self.binding_of(port).map(|it| it.ofport.get()),
             addresses: ips_of(port).iter().map(ToString::to_string).collect(),
             routed_to: switch.map(|it| self.routed_to(it)).unwrap_or_default(),
             policies: acls
@@ -38,10 +37,7 @@ impl Directory {
 
     /// The node that a port is on, or else the one that it requests.
     pub(crate) fn node_of(&self, port: &LogicalSwitchPort) -> Option<String> {
-        let bound = self
-            .bindings
-            .get(port.name.as_str())
-            .map(|it| it.node.to_string());
+        let bound = self.binding_of(port).map(|it| it.node.to_string());
         bound.or_else(|| requested_node(port).map(str::to_owned))
     }
 
@@ -51,9 +47,8 @@ impl Directory {
         let routers = self.routers.values();
         let routers =
             routers.filter(|router| gateways.iter().any(|it| router.ports.contains(&it.uuid)));
-        let ports = routers.flat_map(|router| &router.ports);
-        let names =
-            FxHashSet::from_iter(ports.filter_map(|it| Some(&self.router_ports.get(it)?.name)));
+        let ports = routers.flat_map(|router| self.router_ports_of(router));
+        let names = FxHashSet::from_iter(ports.map(|it| &it.name));
         let is_joined = |port: &LogicalSwitchPort| {
             port.kind == "router"
                 && port

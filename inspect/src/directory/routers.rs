@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
-use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
@@ -63,10 +62,7 @@ impl Directory {
             .values()
             .filter(|it| !it.external_ids.contains_key(keys::OWNER))
         {
-            let ports = router
-                .ports
-                .iter()
-                .filter_map(|it| self.router_ports.get(it));
+            let ports = self.router_ports_of(router);
             let (off, on): (Vec<_>, Vec<_>) =
                 ports.partition(|it| it.enabled == Some(false) || closed.contains(&it.name));
             let is_on = router.enabled != Some(false);
@@ -74,10 +70,7 @@ impl Directory {
                 .extend((!is_on).then(|| format!("router {}", router.name)));
             all.disabled
                 .extend(off.iter().map(|it| format!("port {}", it.name)));
-            let pinned = router
-                .options
-                .get("chassis")
-                .and_then(|it| self.node_named(it));
+            let pinned = self.pinned_node(router);
             if pinned.as_ref().is_some_and(|it| !is_reachable(it)) {
                 all.unreachable.insert(router.name.clone());
             }
@@ -151,8 +144,7 @@ impl Directory {
     /// Returns whether a router may have a way to an address. A default route through a gateway
     /// port does not count, because it leads back outside.
     fn routes_inwards(&self, router: &LogicalRouter, address: IpAddr) -> bool {
-        let ports = router.ports.iter();
-        let ports = ports.filter_map(|it| self.router_ports.get(it));
+        let ports = self.router_ports_of(router);
         let is_on = |port: &LogicalRouterPort, it| networks_of(port).any(|net| net.contains(&it));
         let leads_outside = |route: &LogicalRouterStaticRoute| {
             let hop = route.nexthop.parse::<IpAddr>().ok();
@@ -178,9 +170,9 @@ impl Directory {
         let mut all = BTreeMap::new();
         let switches = self.switches.values();
         for switch in switches.filter(|it| !it.external_ids.contains_key(keys::OWNER)) {
-            let ports = || switch.ports.iter().filter_map(|it| self.ports.get(it));
+            let ports = || self.ports_of(switch);
             let localnets = || ports().filter(|it| it.kind == "localnet");
-            let is_off = |it: &Arc<LogicalSwitchPort>| it.enabled == Some(false);
+            let is_off = |it: &LogicalSwitchPort| it.enabled == Some(false);
             let dead = localnets().flat_map(|it| self.nodes_without_link(it));
             let outside = Rc::new(Outside {
                 without_link: dead.collect(),

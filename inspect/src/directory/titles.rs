@@ -3,7 +3,6 @@
 //! The sentences are for `weft changes`. The last *title* of each row, such as `meter acl-log`, is
 //! stored, because the update that removes a row has only its UUID.
 
-use uuid::Uuid;
 use weft_schema::internal::RowUpdate;
 use weft_schema::internal::holder::addresses_in;
 use weft_schema::keys;
@@ -12,14 +11,11 @@ use super::{CHANGED, Directory};
 use crate::shared::ChangeKind;
 
 impl Directory {
+    /// Replaces the title of a row, and describes the change.
     pub(super) fn apply_other(&mut self, change: &RowUpdate) -> Option<(ChangeKind, String)> {
         self.apply_address(change);
-        self.retitle(change.uuid(), title(change))
-    }
-
-    /// Replaces the title of a row, and describes the change. `None` stands for a removed row.
-    fn retitle(&mut self, row: Uuid, title: Option<String>) -> Option<(ChangeKind, String)> {
-        let text = match (self.titles.remove(&row), title) {
+        let row = change.uuid();
+        let text = match (self.titles.remove(&row), title(change)) {
             (old, None) => format!("{} removed", old?),
             (old, Some(new)) => {
                 self.titles.insert(row, new.clone());

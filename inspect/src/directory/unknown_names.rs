@@ -15,7 +15,7 @@ use weft_compiler::internal::{HolderGroup, Update};
 use weft_compiler::{Diagnostic, NodeName};
 use weft_schema::internal::live_migration::requested_node;
 use weft_schema::internal::{VIRTUAL_PARENTS, virtual_parents};
-use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
+use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitchPort};
 use weft_schema::{Table as _, keys};
 
 use super::Directory;
@@ -117,19 +117,13 @@ impl Directory {
     ) -> Vec<Diagnostic> {
         let (plugged, mut found) = (self.plugged_by_router_port(), Vec::new());
         for router in self.routers.values().filter(|_| !plugged.is_empty()) {
-            let pinned = router
-                .options
-                .get("chassis")
-                .and_then(|it| self.node_named(it));
+            let pinned = self.pinned_node(router);
             let candidates = groups
                 .get(&router.uuid)
                 .into_iter()
                 .flat_map(|it| &it.candidates);
             let nodes = BTreeSet::from_iter(candidates.chain(&pinned));
-            let ports = router
-                .ports
-                .iter()
-                .filter_map(|it| self.router_ports.get(it));
+            let ports = self.router_ports_of(router);
             found.extend(ports.filter(|it| it.enabled != Some(false)).filter_map(|port| {
                 // A network without any node has a message of its own.
                 let plugged = plugged.get(port.name.as_str()).filter(|it| !it.is_empty())?;
@@ -175,7 +169,7 @@ impl Directory {
             .values()
             .filter(|it| !plugs.is_empty() || !it.external_ids.contains_key(keys::OWNER))
         {
-            let ports = || switch.ports.iter().filter_map(|it| self.ports.get(it));
+            let ports = || self.ports_of(switch);
             let mut localnets = ports()
                 .filter(|it| it.kind == "localnet" && it.enabled != Some(false))
                 .peekable();
@@ -190,8 +184,9 @@ impl Directory {
         all
     }
 
-    /// Returns the node with this name or `system-id`.
-    pub(super) fn node_named(&self, name: &str) -> Option<NodeName> {
+    /// Returns the node that a router's `options:chassis` has the name or the `system-id` of.
+    pub(super) fn pinned_node(&self, router: &LogicalRouter) -> Option<NodeName> {
+        let name = router.options.get("chassis")?.as_str();
         if self.node_addresses.contains_key(name) {
             return Some(name.into());
         }
@@ -204,7 +199,7 @@ impl Directory {
         port: &LogicalSwitchPort,
         is_node: impl Fn(&str) -> bool,
     ) -> Option<String> {
-        let is_bound = self.bindings.contains_key(port.name.as_str());
+        let is_bound = self.binding_of(port).is_some();
         let node = requested_node(port).filter(|it| !(is_bound || it.is_empty() || is_node(it)))?;
         Some(format!(
             "the port cannot be on {node:?}: no such node is known; correct {}",

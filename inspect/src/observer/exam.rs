@@ -112,10 +112,7 @@ impl Observer {
             for address in ips_of(port) {
                 holders.entry(address).and_modify(|it| it.push(port));
             }
-            if let (Some(binding), None) = (
-                self.directory.bindings.get(port.name.as_str()),
-                &port.parent_name,
-            ) {
+            if let (Some(binding), None) = (self.directory.binding_of(port), &port.parent_name) {
                 attached.insert((binding.node.as_str(), binding.ofport.get()), port);
             }
         }

@@ -86,8 +86,8 @@ impl Realms {
     fn computed(&mut self, directory: &Directory) -> &mut Computed {
         self.computed.get_or_insert_with(|| {
             let ports = directory.routers.values().flat_map(|router| {
-                let ports = router.ports.iter();
-                ports.filter_map(|it| Some((directory.router_ports.get(it)?, router.uuid)))
+                let ports = directory.router_ports_of(router);
+                ports.map(|it| (it, router.uuid))
             });
             let ports = Vec::from_iter(ports);
             let router_of = FxHashMap::from_iter(ports.iter().map(|it| (&it.0.name, it.1)));

@@ -181,9 +181,8 @@ impl<'a> Ends<'a, '_> {
         for (text, port) in resolved {
             let (name, transport) = (Name::new(&text, ""), port.unzip());
             if text.starts_with("pod/") {
-                let is_traced = |it: &&LogicalSwitchPort| {
-                    all == 1 || self.directory.bindings.contains_key(it.name.as_str())
-                };
+                let is_traced =
+                    |it: &&LogicalSwitchPort| all == 1 || self.directory.binding_of(it).is_some();
                 let pod = self.directory.port_named(&name).filter(is_traced);
                 pods.extend(pod.map(|it| {
                     (
@@ -384,7 +383,7 @@ impl<'a> Ends<'a, '_> {
             .or_else(|| directory.node_of(receiver?));
         hosts.sort_by_cached_key(|(node, host)| match &wanted {
             Some(wanted) => strsim::osa_distance(node, &weft_untrusted::printable(wanted, 300)),
-            None => usize::from(!directory.bindings.contains_key(host.name.as_str())),
+            None => usize::from(directory.binding_of(host).is_none()),
         });
         match (hosts.first(), &self.request.via) {
             (None, _) => Err(wrong(&format!(

@@ -45,7 +45,7 @@ pub(super) fn arrival<'a>(
     };
     let at_port = |port: &LogicalSwitchPort| {
         let (mac, _) = addresses_of(port).find(|it| it.1 == address)?;
-        let node = directory.bindings.get(port.name.as_str())?.node.clone();
+        let node = directory.binding_of(port)?.node.clone();
         at(directory.switch_of(port)?, node, mac)
     };
     let at_router = |port: &LogicalRouterPort| {
@@ -86,9 +86,7 @@ fn reported_holder(
     held: &[Held],
     router: &LogicalRouter,
 ) -> Option<NodeName> {
-    let ports = router.ports.iter();
-    let ports = ports.filter_map(|it| directory.router_ports.get(it));
-    let mut addresses = ports.flat_map(|it| networks_of(it));
+    let mut addresses = directory.router_ports_of(router).flat_map(networks_of);
     let held = addresses.find_map(|own| held.iter().find(|it| it.address == own.addr()))?;
     Some(held.holders.first()?.as_str().into())
 }
