@@ -47,11 +47,9 @@ mod words;
 #[doc(hidden)]
 pub mod internal {
     use std::collections::BTreeMap;
-    use std::sync::Arc;
 
-    use uuid::Uuid;
-    use weft_compiler::internal::{HolderGroup, Update};
-    use weft_compiler::{Compiler, NodeName};
+    use weft_compiler::Compiler;
+    use weft_compiler::internal::Update;
 
     pub use crate::answer::report::Report;
     pub use crate::bgp::BgpSession;
@@ -63,7 +61,10 @@ pub mod internal {
     pub use crate::legacy::snapshot::PENDING;
     pub use crate::live_migration::Migration;
     pub use crate::observer::floods::{DroppedRequests, dropped_requests};
-    pub use crate::observer::{set_duplicates, set_migrations};
+    pub use crate::observer::{
+        candidates, set_connections, set_duplicates, set_faults, set_holder_group, set_migrations,
+        set_verdicts, take_next_hops, take_router_holders,
+    };
     pub use crate::page::{Controllers, render_page};
     pub use crate::placement::with_nodes;
     pub use crate::trace::offline::{Fate, Opening, trace_all};
@@ -93,19 +94,9 @@ pub mod internal {
         observer.facts(query, compiler, now_ms)
     }
 
-    /// Takes the current problems of a node.
-    pub fn set_faults(observer: &mut Observer, node: &NodeName, faults: Vec<Fault>) {
-        observer.replace_faults(node, faults);
-    }
-
     /// Notes the start of a compilation.
     pub fn begin_compilation(observer: &mut Observer, inputs: &[Update], now_ms: u64) {
         observer.begin_compilation(inputs, now_ms);
-    }
-
-    /// Records the entries of a node's table of connections and their limit. `None`: not known.
-    pub fn set_connections(observer: &mut Observer, node: &NodeName, used: Option<[u64; 2]>) {
-        observer.set_connections(node, used);
     }
 
     /// NetworkPolicies as YAML.
@@ -132,42 +123,9 @@ pub mod internal {
         snapshot.network.encryption = Some(facts);
     }
 
-    /// Records a group of *candidates*: the nodes that may announce some addresses (`holders.rs`).
-    /// `None`: it was removed.
-    pub fn set_holder_group(observer: &mut Observer, row: Uuid, group: Option<Arc<HolderGroup>>) {
-        observer.set_holder_group(row, group);
-    }
-
-    /// Returns the live nodes of the addresses that BGP can announce, if they may have changed
-    /// since the last call. `None` before the first compilation.
-    pub fn take_next_hops(observer: &mut Observer) -> Option<NextHops> {
-        observer.take_next_hops()
-    }
-
-    /// Returns the node that holds each router with a gateway port, if that may have changed since
-    /// the last call.
-    pub fn take_router_holders(observer: &mut Observer) -> Option<BTreeMap<Uuid, NodeName>> {
-        observer.take_router_holders()
-    }
-
-    /// Returns the candidates of all addresses. A node may occur several times.
-    pub fn candidates(observer: &Observer) -> impl Iterator<Item = &NodeName> {
-        observer.candidates()
-    }
-
     /// Adds the BGP sessions of the replica that a snapshot is from.
     pub fn set_sessions(snapshot: &mut Facts, sessions: Vec<BgpSession>) {
         snapshot.network.sessions = sessions;
-    }
-
-    /// Records for each gateway that a node watches whether it is alive.
-    pub fn set_verdicts(
-        observer: &mut Observer,
-        node: &NodeName,
-        verdicts: BTreeMap<NodeName, bool>,
-        now_ms: u64,
-    ) {
-        observer.set_verdicts(node, verdicts, now_ms);
     }
 }
 

@@ -29,7 +29,7 @@ use weft_schema::internal::RowUpdate;
 use crate::directory::{Directory, name_of};
 use crate::exam::{Exam, Step};
 use crate::facts::{Facts, Fault, NodeFacts, ProblemFact, Trouble};
-use crate::holders::{self, Held, Holders, NextHops};
+use crate::holders::{self, Holders, NextHops};
 use crate::live_migration::Migration;
 use crate::query::Query;
 use crate::record::Record;
@@ -224,61 +224,6 @@ impl Observer {
         }
     }
 
-    /// Takes the current problems in a node's database.
-    pub(crate) fn replace_faults(&mut self, name: &NodeName, faults: Vec<Fault>) {
-        if let Some(node) = self.nodes.get_mut(name) {
-            node.faults = faults;
-        }
-    }
-
-    /// Takes the entries of a node's table of connections and their limit. `None`: not known.
-    pub(crate) fn set_connections(&mut self, name: &NodeName, connections: Option<[u64; 2]>) {
-        if let Some(node) = self.nodes.get_mut(name) {
-            node.connections = connections;
-        }
-    }
-
-    pub(crate) fn set_holder_group(&mut self, row: Uuid, group: Option<Arc<HolderGroup>>) {
-        match group {
-            Some(group) => self.holders.groups.insert(row, group),
-            None => self.holders.groups.remove(&row),
-        };
-        self.taken = Taken::default();
-    }
-
-    /// Takes for each gateway that a node watches whether it is alive, and counts failovers.
-    pub(crate) fn set_verdicts(
-        &mut self,
-        name: &NodeName,
-        verdicts: BTreeMap<NodeName, bool>,
-        now_ms: u64,
-    ) {
-        let taken = self.holders.set_verdicts(name, verdicts);
-        self.taken = Taken::default();
-        if taken > 0 && self.nodes.get(name).is_some_and(|node| node.is_kept) {
-            self.totals.failovers = self.totals.failovers.saturating_add(1);
-            self.journal.note(holders::failover(name, taken), now_ms);
-        }
-    }
-
-    fn held(&self) -> Vec<Held> {
-        self.holders.all(|name| self.is_reachable(name))
-    }
-
-    pub(crate) fn take_next_hops(&mut self) -> Option<NextHops> {
-        let is_due = self.is_ready && !std::mem::replace(&mut self.taken.next_hops, true);
-        is_due.then(|| self.holders.next_hops(|name| self.is_reachable(name)))
-    }
-
-    pub(crate) fn take_router_holders(&mut self) -> Option<BTreeMap<Uuid, NodeName>> {
-        let is_due = !std::mem::replace(&mut self.taken.router_holders, true);
-        is_due.then(|| self.holders.of_routers(|name| self.is_reachable(name)))
-    }
-
-    pub(crate) fn candidates(&self) -> impl Iterator<Item = &NodeName> {
-        self.holders.groups.values().flat_map(|it| &it.candidates)
-    }
-
     fn is_reachable(&self, name: &NodeName) -> bool {
         self.nodes.get(name).and_then(|node| node.is_reachable) == Some(true)
     }
@@ -345,7 +290,7 @@ impl Observer {
         if let Query::Status | Query::Metrics | Query::Trace(_) | Query::Exam(Exam::Doctor(..)) =
             query
         {
-            snapshot.network.addresses = self.held();
+            snapshot.network.addresses = self.holders.all(|name| self.is_reachable(name));
         }
         match (query, compiler) {
             (Query::Status, _) => {
@@ -504,6 +449,65 @@ impl Observer {
             }
         }
     }
+}
+
+/// Takes the current problems of a node.
+pub fn set_faults(observer: &mut Observer, node: &NodeName, faults: Vec<Fault>) {
+    if let Some(node) = observer.nodes.get_mut(node) {
+        node.faults = faults;
+    }
+}
+
+/// Records the entries of a node's table of connections and their limit. `None`: not known.
+pub fn set_connections(observer: &mut Observer, node: &NodeName, used: Option<[u64; 2]>) {
+    if let Some(node) = observer.nodes.get_mut(node) {
+        node.connections = used;
+    }
+}
+
+/// Records a group of candidates. `None`: it was removed.
+pub fn set_holder_group(observer: &mut Observer, row: Uuid, group: Option<Arc<HolderGroup>>) {
+    match group {
+        Some(group) => observer.holders.groups.insert(row, group),
+        None => observer.holders.groups.remove(&row),
+    };
+    observer.taken = Taken::default();
+}
+
+/// Records for each gateway that a node watches whether it is alive, and counts failovers.
+pub fn set_verdicts(
+    observer: &mut Observer,
+    node: &NodeName,
+    verdicts: BTreeMap<NodeName, bool>,
+    now_ms: u64,
+) {
+    let taken = observer.holders.set_verdicts(node, verdicts);
+    observer.taken = Taken::default();
+    if taken > 0 && observer.nodes.get(node).is_some_and(|it| it.is_kept) {
+        observer.totals.failovers = observer.totals.failovers.saturating_add(1);
+        let text = holders::failover(node, taken);
+        observer.journal.note(text, now_ms);
+    }
+}
+
+/// Returns the live nodes of the addresses that BGP can announce, if they may have changed since
+/// the last call. `None` before the first compilation.
+pub fn take_next_hops(observer: &mut Observer) -> Option<NextHops> {
+    let is_due = observer.is_ready && !std::mem::replace(&mut observer.taken.next_hops, true);
+    is_due.then(|| observer.holders.next_hops(|it| observer.is_reachable(it)))
+}
+
+/// Returns the node that holds each router with a gateway port, if that may have changed since the
+/// last call.
+pub fn take_router_holders(observer: &mut Observer) -> Option<BTreeMap<Uuid, NodeName>> {
+    let is_due = !std::mem::replace(&mut observer.taken.router_holders, true);
+    is_due.then(|| observer.holders.of_routers(|it| observer.is_reachable(it)))
+}
+
+/// Returns the candidates of all addresses. A node may occur several times.
+pub fn candidates(observer: &Observer) -> impl Iterator<Item = &NodeName> {
+    let groups = observer.holders.groups.values();
+    groups.flat_map(|it| &it.candidates)
 }
 
 /// Sets the migrations of a snapshot.

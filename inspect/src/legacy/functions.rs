@@ -11,7 +11,7 @@ use weft_compiler::{Compiler, Input, NodeName};
 use super::snapshot::{Problem, Snapshot, parse_fault};
 use crate::answer::Answer;
 use crate::facts::Facts;
-use crate::observer::Observer;
+use crate::observer::{Observer, set_faults};
 use crate::page::{Controllers, render_page};
 use crate::query::Query;
 use crate::shared::ProblemKind;
@@ -56,7 +56,7 @@ impl Observer {
 
     /// Takes the current problems in a node's database.
     pub fn set_faults(&mut self, name: &NodeName, faults: Vec<String>) {
-        self.replace_faults(name, faults.into_iter().map(parse_fault).collect());
+        set_faults(self, name, faults.into_iter().map(parse_fault).collect());
     }
 
     /// Answers a query. A trace needs the compiler that has compiled the inputs. The caller adds

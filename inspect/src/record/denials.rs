@@ -61,10 +61,6 @@ impl Denials {
         }
     }
 
-    pub(super) fn is_waiting(&self) -> bool {
-        !self.queue.is_empty()
-    }
-
     /// Removes the line that has waited longest. Returns it with its subject and count.
     pub(super) fn next(&mut self) -> Option<(Key, (Arc<End>, u64))> {
         self.waiting.remove_entry(&self.queue.pop_front()?)

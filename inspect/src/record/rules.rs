@@ -64,10 +64,9 @@ impl Record {
         if self.rules.spent.0 != now_ms / 1000 {
             self.rules.spent = (now_ms / 1000, 0);
         }
-        while self.denials.is_waiting() && self.rules.spent.1 < PER_SECOND {
-            let Some((key, (subject, count))) = self.denials.next() else {
-                continue;
-            };
+        while self.rules.spent.1 < PER_SECOND
+            && let Some((key, (subject, count))) = self.denials.next()
+        {
             self.rules.spent.1 += 1;
             self.trace(&key, directory, compiler);
             let rule = self.lines.get_mut(&key).and_then(|it| it.rules.first());
