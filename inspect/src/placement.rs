@@ -47,37 +47,29 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Update
     let tunnel_ofport =
         Ofport::new(TUNNEL_OFPORT).expect("the tunnel port is in the range of OpenFlow ports");
     for (number, node) in (1..).zip(&nodes) {
-        let encap_ip = IpAddr::V4(Ipv4Addr::from_bits(
-            FIRST_ADDRESS.to_bits().saturating_add(number),
-        ));
+        let name = NodeName::from(*node);
+        let address = Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits().saturating_add(number));
+        let node = Node {
+            encap_ip: IpAddr::V4(address),
+            tunnel_ofport,
+        };
         // Only the nodes themselves know in which networks they can hold addresses.
-        let uplinks = Some(Uplinks::Unknown);
-        inputs.push(Update::Uplinks(NodeName::from(*node), uplinks));
+        inputs.push(Update::Uplinks(name.clone(), Some(Uplinks::Unknown)));
         // No OpenFlow is needed for any node.
-        inputs.push(Update::Kept(NodeName::from(*node), false));
-        inputs.push(Update::Node(
-            NodeName::from(*node),
-            Some(Node {
-                encap_ip,
-                tunnel_ofport,
-            }),
-        ));
+        inputs.push(Update::Kept(name.clone(), false));
+        inputs.push(Update::Node(name, Some(node)));
     }
     // Localnet ports and localports are assumed to be on every node. Only the nodes themselves know
     // which they have.
     let is_local = |kind: &str| matches!(kind, "localnet" | "localport");
     let localnets = ports.iter().filter(|port| is_local(&port.kind));
     let plug = Ofport::new(PLUG_OFPORT).expect("in the range of OpenFlow ports");
-    let plugs: Vec<Update> = localnets
-        .flat_map(|port| {
-            let name: Arc<str> = Arc::from(port.name.as_str());
-            let plug = move |node: &&str| {
-                Update::Plug(NodeName::from(*node), Arc::clone(&name), Some(plug))
-            };
-            nodes.iter().map(plug).collect::<Vec<_>>()
-        })
-        .collect();
-    inputs.extend(plugs);
+    for port in localnets {
+        let name: Arc<str> = Arc::from(port.name.as_str());
+        for node in &nodes {
+            inputs.push(Update::Plug((*node).into(), Arc::clone(&name), Some(plug)));
+        }
+    }
     let mut last: BTreeMap<&str, u16> = BTreeMap::new();
     for (port, node) in requested {
         let number = last.entry(node).or_default();

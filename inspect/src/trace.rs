@@ -55,16 +55,29 @@ struct Sending<'a> {
 enum Unsent {
     /// The request is wrong.
     Failure(Failure),
-    /// The network is the reason: a sentence and the remedy.
-    Impossible(String, String),
-    /// The first hop is outside the logical network: a sentence and the reason.
-    Open(String, String),
-    /// The port with this name has no interface.
-    Unattached {
-        port: String,
-        end: String,
-        remedy: String,
-    },
+    /// The network is the reason. The only path ends before its first hop.
+    Ended(Box<PathFacts>),
+}
+
+impl Unsent {
+    fn wrong(sentence: impl Into<String>) -> Unsent {
+        Unsent::Failure(Failure::from(sentence.into()))
+    }
+
+    /// The packet cannot arrive.
+    fn impossible(end: impl Into<String>, remedy: impl Into<String>) -> Unsent {
+        Unsent::Ended(Box::new(dropped(end.into(), remedy.into())))
+    }
+
+    /// The first hop is outside the logical network.
+    fn open(end: String, reason: impl Into<String>) -> Unsent {
+        Unsent::Ended(Box::new(PathFacts {
+            is_open: true,
+            end,
+            notes: vec![reason.into()],
+            ..PathFacts::default()
+        }))
+    }
 }
 
 impl From<Failure> for Unsent {
@@ -82,17 +95,10 @@ pub(crate) fn run(
 ) {
     let traced = match follow(directory, compiler, request, snapshot) {
         Ok(traced) => traced,
-        Err(Unsent::Impossible(end, remedy)) => only(dropped(end, remedy)),
-        Err(Unsent::Unattached { port, end, remedy }) => only(PathFacts {
-            unattached_port: Some(port),
-            ..dropped(end, remedy)
-        }),
-        Err(Unsent::Open(end, reason)) => only(PathFacts {
-            is_open: true,
-            end,
-            notes: vec![reason],
-            ..PathFacts::default()
-        }),
+        Err(Unsent::Ended(path)) => TraceFacts {
+            paths: vec![*path],
+            ..TraceFacts::default()
+        },
         Err(Unsent::Failure(failure)) => {
             snapshot.failure = Some(failure);
             return;
@@ -104,13 +110,6 @@ pub(crate) fn run(
         .filter_map(|it| it.empty_service.clone());
     snapshot.empty_services = empty.map(|service| (service, None)).collect();
     snapshot.trace = Some(traced);
-}
-
-fn only(path: PathFacts) -> TraceFacts {
-    TraceFacts {
-        paths: vec![path],
-        ..TraceFacts::default()
-    }
 }
 
 fn dropped(end: String, remedy: String) -> PathFacts {
@@ -129,7 +128,7 @@ fn follow(
     snapshot: &mut Facts,
 ) -> Result<TraceFacts, Unsent> {
     let states: Result<Vec<CtState>, _> = request.states.iter().map(|it| it.parse()).collect();
-    let states = states.map_err(|error| Failure::from(format!("--ct: {error}.")))?;
+    let states = states.map_err(|error| Unsent::wrong(format!("--ct: {error}.")))?;
     let mut ends = ends::Ends {
         directory,
         compiler,
@@ -218,25 +217,23 @@ fn locate(
 ) -> Result<(DatapathRef, NodeName), Unsent> {
     let name = name_of(port);
     let Some((switch, outlet)) = compiler.topology().find_port(&port.name) else {
-        let remedy = "Its row is disabled, invalid, or on no switch.".to_owned();
-        return Err(Unsent::Impossible(
-            format!("{name} has no network."),
-            remedy,
-        ));
+        let remedy = "Its row is disabled, invalid, or on no switch.";
+        let end = format!("{name} has no network.");
+        return Err(Unsent::impossible(end, remedy));
     };
     let node = match outlet {
         Outlet::Bound(node) => Some(node),
         Outlet::Localnet(nodes) => nodes.into_iter().next(),
         Outlet::Joined { .. } => {
             let message = format!("Port {name} joins a router; name an interface or an address.");
-            return Err(Failure::from(message).into());
+            return Err(Unsent::wrong(message));
         }
         _ => None,
     };
     let unattached = || {
         if let Some(place) = whereabouts(&port.kind) {
             let end = format!("Not known: {name} has no node of its own.");
-            return Unsent::Open(end, place.to_owned());
+            return Unsent::open(end, place);
         }
         let node = port
             .options
@@ -245,11 +242,10 @@ fn locate(
         let remedy = format!(
             "No interface on {node} has its port. If it is a pod, its Events have the reason."
         );
-        Unsent::Unattached {
-            port: port.name.clone(),
-            end: format!("{name} is not attached."),
-            remedy,
-        }
+        Unsent::Ended(Box::new(PathFacts {
+            unattached_port: Some(port.name.clone()),
+            ..dropped(format!("{name} is not attached."), remedy)
+        }))
     };
     Ok((switch, node.ok_or_else(unattached)?))
 }

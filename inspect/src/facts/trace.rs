@@ -94,6 +94,11 @@ impl PathFacts {
         (self.end, self.cause) = (format!("{verdict}: {cause}."), cause);
     }
 
+    /// Adds a hop that has only a name.
+    pub(crate) fn pass(&mut self, name: String) {
+        self.hops.push(Hop::Named(name));
+    }
+
     pub(crate) fn is_tunnelled(&self) -> bool {
         self.hops.iter().any(|it| matches!(it, Hop::Tunnel(_)))
     }

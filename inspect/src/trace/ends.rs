@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use weft_compiler::Compiler;
-use weft_expr::{Mac, Symbol};
+use weft_expr::Mac;
 use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::service::{NODE_PORTS, host_port};
 
@@ -69,7 +69,7 @@ impl<'a> Ends<'a, '_> {
             }
         };
         if !self.request.states.is_empty() {
-            return Err(wrong(
+            return Err(Unsent::wrong(
                 "--ct needs a microflow. The first line of --minimal has this packet as one.",
             ));
         }
@@ -78,7 +78,7 @@ impl<'a> Ends<'a, '_> {
         let receivers = match self.request.resolved.clone() {
             None => vec![self.receiver(to, probe, matches!(sender, Sender::Outside(_)))?],
             Some(Ok(resolved)) => self.choose(resolved, probe, is_ipv4)?,
-            Some(Err((end, remedy))) => return Err(Unsent::Impossible(end, remedy)),
+            Some(Err((end, remedy))) => return Err(Unsent::impossible(end, remedy)),
         };
         receivers
             .into_iter()
@@ -97,7 +97,7 @@ impl<'a> Ends<'a, '_> {
         };
         match self.request.via {
             None => Ok(sender),
-            Some(_) => Err(wrong(VIA_NEEDS_CLIENT)),
+            Some(_) => Err(Unsent::wrong(VIA_NEEDS_CLIENT)),
         }
     }
 
@@ -122,7 +122,7 @@ impl<'a> Ends<'a, '_> {
             return Ok((Named::Address(address), transport));
         }
         if to.text.is_empty() {
-            return Err(wrong(
+            return Err(Unsent::wrong(
                 "The receiver is missing; name one, such as shop/db:5432.",
             ));
         }
@@ -137,7 +137,7 @@ impl<'a> Ends<'a, '_> {
         let number = port.and_then(|it| it.parse().ok()).map(NonZeroU16::get);
         let transport = packet::transport(probe, number)?;
         let invalid = |port: &str| {
-            wrong(&format!(
+            Unsent::wrong(format!(
                 "{port:?} is not a port; write a number from 1 to 65535."
             ))
         };
@@ -151,7 +151,7 @@ impl<'a> Ends<'a, '_> {
             (Ok(Named::Service(rows)), _)
                 if is_outside && rows.iter().any(|it| service_of(it).is_some()) =>
             {
-                wrong(
+                Unsent::wrong(
                     "For a sender outside the cluster, name an external address or node/NAME:PORT.",
                 )
             }
@@ -184,12 +184,8 @@ impl<'a> Ends<'a, '_> {
                 let is_traced =
                     |it: &&LogicalSwitchPort| all == 1 || self.directory.binding_of(it).is_some();
                 let pod = self.directory.port_named(&name).filter(is_traced);
-                pods.extend(pod.map(|it| {
-                    (
-                        Named::Port(it),
-                        if probe.is_some() { given } else { transport },
-                    )
-                }));
+                let transport = if probe.is_some() { given } else { transport };
+                pods.extend(pod.map(|it| (Named::Port(it), transport)));
             } else if given.0.is_none() || given.0 == transport.0 {
                 match text.parse::<IpAddr>() {
                     Ok(address) if is_ipv4 == Some(address.is_ipv6()) => {}
@@ -206,10 +202,8 @@ impl<'a> Ends<'a, '_> {
         if pods.is_empty() {
             let end =
                 "The receiver has no attached pod, and no address for this family and protocol.";
-            return Err(Unsent::Impossible(
-                end.to_owned(),
-                "For refused pods, run: weft status".to_owned(),
-            ));
+            let remedy = "For refused pods, run: weft status";
+            return Err(Unsent::impossible(end, remedy));
         }
         pods.truncate(LISTED);
         if all > 1 {
@@ -262,14 +256,7 @@ impl<'a> Ends<'a, '_> {
         let (switch, node) = locate(self.compiler, from)?;
         let mut packet = packet::first_packet(directory, (from, switch), typed, target)?;
         if let Some(client) = client {
-            packet.set(
-                if client.is_ipv4() {
-                    Symbol::Ip4Src
-                } else {
-                    Symbol::Ip6Src
-                },
-                client,
-            );
+            packet::set_source(&mut packet, client);
             let at = match target {
                 (address, _, port) if address == node_ports(client) => format!("node port {port}"),
                 (address, _, 0) => address.to_string(),
@@ -361,10 +348,7 @@ impl<'a> Ends<'a, '_> {
                 .any(|it| it.vips.contains_key(&vip))
             {
                 let end = format!("Not known: no Service has this port of {}.", name_of(host));
-                return Err(Unsent::Open(
-                    end,
-                    "A program of the node may have it.".to_owned(),
-                ));
+                return Err(Unsent::open(end, "A program of the node may have it."));
             }
             *to = Named::Address(node_ports(client));
             return Ok(host);
@@ -386,7 +370,7 @@ impl<'a> Ends<'a, '_> {
             None => usize::from(directory.binding_of(host).is_none()),
         });
         match (hosts.first(), &self.request.via) {
-            (None, _) => Err(wrong(&format!(
+            (None, _) => Err(Unsent::wrong(format!(
                 "No pod or port has the address {client}, and no host forwards for outside clients. From a physical network, name a floating address, or write a microflow."
             ))),
             (Some((node, _)), Some(via)) if *node != via => Err(Unsent::Failure(Failure {
@@ -413,7 +397,7 @@ impl<'a> Ends<'a, '_> {
 
     fn of_microflow(&mut self, datapath: Option<&str>, text: &str) -> Result<Sending<'a>, Unsent> {
         if self.request.via.is_some() {
-            return Err(wrong(VIA_NEEDS_CLIENT));
+            return Err(Unsent::wrong(VIA_NEEDS_CLIENT));
         }
         let (inport, packet) = packet::of_microflow(text, &self.compiler.topology())?;
         let from = self.directory.find_port(&inport)?;
@@ -428,7 +412,7 @@ impl<'a> Ends<'a, '_> {
             .get(&switch.uuid)
             .map_or("", |it| &it.name);
         if let Some(given) = datapath.filter(|it| *it != name && it.parse() != Ok(switch.uuid)) {
-            return Err(wrong(&format!(
+            return Err(Unsent::wrong(format!(
                 "Port {} is on the switch {name}, not on {given}.",
                 from.name
             )));
@@ -451,10 +435,6 @@ fn node_ports(client: IpAddr) -> IpAddr {
         IpAddr::V4(_) => NODE_PORTS.0.into(),
         IpAddr::V6(_) => NODE_PORTS.1.into(),
     }
-}
-
-fn wrong(sentence: &str) -> Unsent {
-    Unsent::Failure(sentence.to_owned().into())
 }
 
 const VIA_NEEDS_CLIENT: &str =

@@ -70,9 +70,7 @@ pub fn trace_all(rows: Vec<RowUpdate>, openings: &[Opening]) -> Vec<Fate> {
                 let outcome = interpret(&excerpt, &it.node, it.switch, &it.from.name, &it.packet);
                 fate(&directory, &it, &outcome)
             }
-            Err(
-                Unsent::Impossible(end, _) | Unsent::Open(end, _) | Unsent::Unattached { end, .. },
-            ) => unsent(&end),
+            Err(Unsent::Ended(path)) => unsent(&path.end),
             Err(Unsent::Failure(failure)) => unsent(&failure.message),
         });
     fates.collect()
@@ -84,7 +82,7 @@ fn sending<'a>(
     opening: &Opening,
 ) -> Result<Sending<'a>, Unsent> {
     let port = |name: &str| {
-        let missing = || Unsent::Failure(format!("No port is named {name}.").into());
+        let missing = || Unsent::wrong(format!("No port is named {name}."));
         directory.port(name).ok_or_else(missing)
     };
     let attempt = Attempt {

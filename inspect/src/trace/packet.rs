@@ -66,10 +66,8 @@ pub(super) fn target<'a>(
                 let ports = BTreeSet::from_iter(all.iter().map(|it| format!("{}:{}", it.1, it.2)));
                 let port = port.map(|it| format!(":{it}")).unwrap_or_default();
                 let remedy = format!("Its ports: {}.", list(ports));
-                return Err(Unsent::Impossible(
-                    format!("{name} does not serve {direct}{port}."),
-                    remedy,
-                ));
+                let end = format!("{name} does not serve {direct}{port}.");
+                return Err(Unsent::impossible(end, remedy));
             }
             (name, all.into_iter().filter(is_wanted).collect())
         }
@@ -100,8 +98,8 @@ fn virtual_addresses<'a>(
 }
 
 fn no_address(name: &str) -> Unsent {
-    let remedy = "--family selects the other one.".to_owned();
-    Unsent::Impossible(format!("{name} has no address of this family."), remedy)
+    let remedy = "--family selects the other one.";
+    Unsent::impossible(format!("{name} has no address of this family."), remedy)
 }
 
 /// Returns the packet with which a port starts a connection. `typed` is the address by which the
@@ -114,14 +112,13 @@ pub(super) fn first_packet(
 ) -> Result<Packet, Unsent> {
     let (name, target) = (name_of(from), to.0);
     if addresses_of(from).next().is_none() {
-        return Err(
-            Failure::from(format!("{name} has no fixed address; write a microflow.")).into(),
-        );
+        let message = format!("{name} has no fixed address; write a microflow.");
+        return Err(Unsent::wrong(message));
     }
     if let Some(typed) = typed.filter(|it| it.is_ipv4() != target.is_ipv4()) {
         let message =
             format!("{typed} and {target} are of different families; name the sender as {name}.");
-        return Err(Failure::from(message).into());
+        return Err(Unsent::wrong(message));
     }
     let sources = addresses_of(from).filter(|it| it.1.is_ipv4() == target.is_ipv4());
     let source = sources.min_by_key(|it| Some(it.1) != typed);
@@ -170,6 +167,14 @@ pub(super) fn opening(
         packet.set(*field, *value);
     }
     packet
+}
+
+/// Replaces the source address, for a client whose packet a host forwards.
+pub(super) fn set_source(packet: &mut Packet, client: IpAddr) {
+    match client {
+        IpAddr::V4(_) => packet.set(Symbol::Ip4Src, client),
+        IpAddr::V6(_) => packet.set(Symbol::Ip6Src, client),
+    }
 }
 
 /// Returns the destination MAC that the sender uses: the receiver's within a subnet, else that of
@@ -229,7 +234,7 @@ fn no_first_hop(
         .filter(|it| it.uuid != from.uuid && it.enabled != Some(false))
         .find(|it| it.kind == "localnet" || it.addresses.iter().any(|entry| entry == "unknown"));
     if let Some(open) = open {
-        return Unsent::Open(
+        return Unsent::open(
             format!("Not known: {target} may be behind port {}.", open.name),
             format!(
                 "It depends on who answers {request} there. To trace further, write a microflow with that MAC as eth.dst."
@@ -238,14 +243,14 @@ fn no_first_hop(
     }
     let mut vips = directory.balancers.values().flat_map(|it| it.vips.keys());
     if vips.any(|vip| socket_of(vip).is_some_and(|it| it.0 == target)) {
-        return Unsent::Impossible(
+        return Unsent::impossible(
             format!("Nothing answers {request} for the virtual address {target}."),
             format!(
                 "Join the switch to a router with a port in the network of {source}, and keep the virtual address outside that network."
             ),
         );
     }
-    Unsent::Impossible(
+    Unsent::impossible(
         format!("{} has no route to {target}.", name_of(from)),
         format!(
             "Its switch has neither a port with this address nor a router port for the network of {source}."

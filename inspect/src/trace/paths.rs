@@ -199,9 +199,7 @@ impl<'a> Walk<'a> {
         at.is_direct |= sends_directly(flow);
         if at.stage == Stage::first(DatapathKind::Router, Pipeline::Ingress) {
             // A router may run its first stage twice.
-            at.path
-                .hops
-                .push(Hop::Named(format!("router {}", at.datapath)));
+            at.path.pass(format!("router {}", at.datapath));
             at.path.hops.dedup();
         }
         if flow.stage.kind() == DatapathKind::Router {
@@ -229,9 +227,7 @@ impl<'a> Walk<'a> {
             Some((NatSide::Source, address)) => at.path.hops.push(self.source(address)),
             Some((NatSide::Destination, address)) => {
                 at.translated = Some(address);
-                at.path
-                    .hops
-                    .push(Hop::Named(format!("destination {address}")));
+                at.path.pass(format!("destination {address}"));
             }
             None => {}
         }
@@ -309,6 +305,7 @@ impl<'a> Walk<'a> {
         let mut path = at.path.clone();
         let row = self.directory.port(port);
         let name = row.map_or_else(|| port.to_owned(), name_of);
+        let is_physical = row.is_some_and(|it| it.kind == "localnet");
         let entrance = (Some(self.sending.from), self.sending.node.as_str());
         for (row, node) in [entrance, (row, node)] {
             let mut dead = row
@@ -324,8 +321,8 @@ impl<'a> Walk<'a> {
         }
         let is_sender = port == self.sending.from.name;
         let reply = at.reply.filter(|_| is_sender);
-        let missed = self.missed_receiver(at, port).filter(|_| reply.is_none());
-        if let Some(wanted) = missed {
+        let missed = self.missed_receiver(at, port, is_physical);
+        if let Some(wanted) = missed.filter(|_| reply.is_none()) {
             path.stop("Not reached", format!("{wanted} is in another network"));
             path.notes.push(format!(
                 "In the sender's network, its address belongs to {name}, or is routed there."
@@ -336,13 +333,12 @@ impl<'a> Walk<'a> {
         let is_own = destination.is_some_and(|it| row.is_some_and(|row| ips_of(row).contains(&it)));
         let host = row.and_then(host_of);
         let receiver = self.packet_at(port).and_then(self::destination);
-        let is_answer = row.is_some_and(|it| it.kind == "localnet")
-            && receiver.is_some_and(|it| Some(it) == self.sending.client);
+        let is_answer = is_physical && receiver.is_some_and(|it| Some(it) == self.sending.client);
         path.end = if let Some(reply) = reply {
             format!("Answered by the controller with {reply}, on {node}.")
         } else if is_answer {
             format!("Answered by the logical network on {node}.")
-        } else if !is_own && (host.is_some() || row.is_some_and(|it| it.kind == "localnet")) {
+        } else if !is_own && (host.is_some() || is_physical) {
             path.notes
                 .push("weft does not know the routes and firewalls beyond.".to_owned());
             format!("Leaves weft's network by {name} on {node}.")
@@ -361,22 +357,16 @@ impl<'a> Walk<'a> {
         }
         path.notes.extend(row.and_then(live_migration::note));
         path.hosts.extend(host.cloned());
-        path.hops.push(Hop::Named(name));
+        path.pass(name);
         path
     }
 
     /// Returns the receiver that the user has named, if a packet out of this port does not reach
     /// it.
-    fn missed_receiver(&self, at: &Position<'_>, port: &str) -> Option<String> {
+    fn missed_receiver(&self, at: &Position<'_>, port: &str, is_physical: bool) -> Option<String> {
         match self.sending.to.as_ref()? {
-            Named::Port(wanted) => {
-                // Nodes that share a physical network exchange the packets of its switch there.
-                let is_physical = self
-                    .directory
-                    .port(port)
-                    .is_some_and(|it| it.kind == "localnet");
-                (wanted.name != port && !is_physical).then(|| name_of(wanted))
-            }
+            // Nodes that share a physical network exchange the packets of its switch there.
+            Named::Port(wanted) => (wanted.name != port && !is_physical).then(|| name_of(wanted)),
             Named::Service(rows) => {
                 let used = at.balancer.filter(|_| at.endpoint.is_some());
                 let is_used = used.is_some_and(|used| rows.iter().any(|it| it.uuid == used.uuid));
@@ -481,12 +471,9 @@ impl<'a> Walk<'a> {
             (_, _, Some(reason)) => (reason.to_owned(), None),
             _ => self.cause_in_stage(at),
         };
-        path.hops.extend(
-            at.balancer
-                .filter(|_| is_balancing)
-                .map(balancer_title)
-                .map(Hop::Named),
-        );
+        if is_balancing && let Some(row) = at.balancer {
+            path.pass(balancer_title(row));
+        }
         let node = path.nodes.last().map_or("", String::as_str);
         path.stop(&format!("{verb} on {node}"), cause);
         path.notes.extend(remedy);

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use weft_compiler::Compiler;
 use weft_compiler::internal::{Event, Outcome, trace_domain_names, trace_with_holders};
-use weft_expr::Symbol;
 use weft_schema::internal::domain_name::Pattern;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
@@ -44,10 +43,8 @@ impl<'a> Attempt<'a> {
         let (switch, node) = locate(compiler, from)?;
         let target = (self.target, self.protocol.name(), self.port);
         let mut packet = packet::first_packet(directory, (from, switch), None, target)?;
-        match self.client {
-            Some(client @ IpAddr::V4(_)) => packet.set(Symbol::Ip4Src, client),
-            Some(client @ IpAddr::V6(_)) => packet.set(Symbol::Ip6Src, client),
-            None => {}
+        if let Some(client) = self.client {
+            packet::set_source(&mut packet, client);
         }
         Ok(Sending {
             from,
@@ -111,12 +108,10 @@ impl<'a> Attempt<'a> {
                 Transport::Icmp => "icmp".to_owned(),
                 protocol => format!("{}:{}", protocol.name(), self.port),
             },
-            family: if self.target.is_ipv4() {
-                "ipv4"
-            } else {
-                "ipv6"
-            }
-            .to_owned(),
+            family: match self.target {
+                IpAddr::V4(_) => "ipv4".to_owned(),
+                IpAddr::V6(_) => "ipv6".to_owned(),
+            },
         })
     }
 }
