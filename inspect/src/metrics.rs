@@ -71,23 +71,14 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
     };
     let help =
         "1 if the node's ovsdb-server and ovs-vswitchd answer, or the node waits for its turn.";
-    out.add(
-        "weft_node_connected",
-        help,
-        each(|it| it.is_connected().into()),
-    )?;
+    let connected = each(|it| it.is_connected().into());
+    out.add("weft_node_connected", help, connected)?;
     let help = "Age of the oldest change that the node has not acknowledged.";
     let behind = |node: &NodeFacts| ConstGauge::new(seconds(node.behind_ms.unwrap_or(0)));
-    out.add(
-        "weft_node_behind_seconds",
-        help,
-        nodes().map(|(name, it)| ([name], behind(it))),
-    )?;
-    out.add(
-        "weft_node_flows",
-        "Flows that the node has.",
-        each(|it| it.flows_installed),
-    )?;
+    let ages = nodes().map(|(name, it)| ([name], behind(it)));
+    out.add("weft_node_behind_seconds", help, ages)?;
+    let help = "Flows that the node has.";
+    out.add("weft_node_flows", help, each(|it| it.flows_installed))?;
     let help = "Flows that the node's switch refuses.";
     out.add("weft_node_flows_refused", help, each(|it| it.flows_refused))?;
     let help = "Flows that were restored after another program had changed them.";
@@ -102,11 +93,8 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
             Some(([name, ("reason", *label)], ConstCounter::new(packets)))
         })
     });
-    out.add(
-        "weft_node_dropped_packets",
-        "Packets that the node's switch has dropped.",
-        dropped,
-    )?;
+    let help = "Packets that the node's switch has dropped.";
+    out.add("weft_node_dropped_packets", help, dropped)?;
     let bytes = counted().flat_map(|(name, it)| {
         [
             ("received", it.tunnel.received_bytes),
@@ -114,11 +102,8 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
         ]
         .map(|(direction, bytes)| ([name, ("direction", direction)], ConstCounter::new(bytes)))
     });
-    out.add(
-        "weft_node_tunnel_bytes",
-        "Bytes between the node and all others.",
-        bytes,
-    )
+    let help = "Bytes between the node and all others.";
+    out.add("weft_node_tunnel_bytes", help, bytes)
 }
 
 fn of_encryption(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
@@ -172,11 +157,8 @@ fn of_sessions(out: &mut Output<'_>, sessions: &[BgpSession]) -> fmt::Result {
     let named = Vec::from_iter(named);
     let each = || named.iter().map(|(name, it)| ([("peer", &**name)], *it));
     let up = each().map(|(peer, it)| (peer, gauge(it.is_established)));
-    out.add(
-        "weft_bgp_session_up",
-        "1 if the session is established.",
-        up,
-    )?;
+    let help = "1 if the session is established.";
+    out.add("weft_bgp_session_up", help, up)?;
     let starts = each().map(|(peer, it)| (peer, ConstCounter::new(it.established_total)));
     let help = "Times that the session was established.";
     out.add("weft_bgp_session_starts", help, starts)?;
@@ -197,40 +179,24 @@ fn of_replica(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
             )
         })
     });
-    out.add(
-        "weft_controller_packets",
-        "Packets that switches had for the controller.",
-        packets,
-    )?;
+    let help = "Packets that switches had for the controller.";
+    out.add("weft_controller_packets", help, packets)?;
     let help = "Times that a node has taken addresses over from a silent one.";
-    out.add(
-        "weft_failovers",
-        help,
-        [([], ConstCounter::new(totals.failovers))],
-    )?;
+    out.add_one("weft_failovers", help, ConstCounter::new(totals.failovers))?;
     let kinds = ChangeKind::ALL.iter();
     let changes =
         kinds.filter_map(|it| Some(([("kind", it.1)], totals.changes.get(&it.0)?.clone())));
     let help = "Time from a change until all reachable nodes have acknowledged it.";
     out.add("weft_change_duration_seconds", help, changes)?;
     let help = "Time from a new interface until its node has acknowledged the flows.";
-    out.add(
-        "weft_pod_attach_duration_seconds",
-        help,
-        [([], totals.attachments.clone())],
-    )?;
+    let attachments = totals.attachments.clone();
+    out.add_one("weft_pod_attach_duration_seconds", help, attachments)?;
     let help = "Time of a compilation.";
-    out.add(
-        "weft_compile_duration_seconds",
-        help,
-        [([], totals.compilations.clone())],
-    )?;
+    let compilations = totals.compilations.clone();
+    out.add_one("weft_compile_duration_seconds", help, compilations)?;
     let help = "1 if the API server, or the northbound database, answers.";
-    out.add(
-        "weft_source_connected",
-        help,
-        [([], gauge(snapshot.source_trouble.is_none()))],
-    )?;
+    let connected = gauge(snapshot.source_trouble.is_none());
+    out.add_one("weft_source_connected", help, connected)?;
     let help = "Expiry of the controller's certificate, and of the nodes' CA.";
     let expiries = totals
         .expiries
@@ -252,29 +218,26 @@ fn of_leader(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
             gauge(all.filter(|it| it.state() == state).count()),
         )
     });
-    out.add(
-        "weft_announced_addresses",
-        "Addresses that nodes announce.",
-        held,
-    )?;
+    let help = "Addresses that nodes announce.";
+    out.add("weft_announced_addresses", help, held)?;
     let families = || snapshot.totals.addresses.iter();
     let all = families().map(|it| ([("family", it.0)], gauge(it.1)));
-    out.add(
-        "weft_addresses",
-        "Addresses for pods in the cluster's network.",
-        all,
-    )?;
+    let help = "Addresses for pods in the cluster's network.";
+    out.add("weft_addresses", help, all)?;
     let used = families().map(|it| ([("family", it.0)], gauge(it.2)));
-    out.add(
-        "weft_addresses_used",
-        "Addresses for pods that were given to nodes.",
-        used,
-    )
+    let help = "Addresses for pods that were given to nodes.";
+    out.add("weft_addresses_used", help, used)
 }
 
 struct Output<'a>(DescriptorEncoder<'a>);
 
 impl Output<'_> {
+    /// Writes a metric without labels.
+    fn add_one(&mut self, name: &str, help: &str, metric: impl EncodeMetric) -> fmt::Result {
+        let kind = metric.metric_type();
+        metric.encode(self.0.encode_descriptor(name, help, None, kind)?)
+    }
+
     /// Writes the series of one metric, if it has any.
     fn add<'l, M: EncodeMetric, const N: usize>(
         &mut self,
@@ -289,9 +252,6 @@ impl Output<'_> {
         let mut encoder = self
             .0
             .encode_descriptor(name, help, None, first.metric_type())?;
-        if N == 0 {
-            return first.encode(encoder);
-        }
         series.try_for_each(|(labels, metric)| metric.encode(encoder.encode_family(&labels)?))
     }
 }

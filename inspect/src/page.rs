@@ -102,6 +102,10 @@ impl<S: Controllers> Request<'_, S> {
         self.parameters.get(name).map_or("", |value| value.trim())
     }
 
+    async fn ask(&self, query: Query) -> Result<Facts, String> {
+        self.source.ask(&query).await
+    }
+
     async fn answer(&self, query: Query) -> Result<(Answer, Facts), String> {
         let snapshot = self.source.ask(&query).await?;
         Ok((snapshot.answer(&query, self.now_ms), snapshot))

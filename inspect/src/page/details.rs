@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 
 use super::parts::{
-    definitions, fields, findings, headline, link, mark, path_form, table, text, title, url,
+    definitions, fields, findings, heading_row, headline, link, mark, path_form, table, text,
+    title, url,
 };
 use super::{Content, Controllers, Request};
 use crate::answer::last_heard;
@@ -18,9 +19,8 @@ use crate::{Answer, Query};
 
 /// The page of the node, pod or namespace with this name, or links to the nearest ones.
 pub(super) async fn named(request: &Request<'_, impl Controllers>, name: &str) -> Content {
-    let source = request.source;
-    let as_namespace = source
-        .ask(&Query::Pods(name.to_owned(), String::new()))
+    let as_namespace = request
+        .ask(Query::Pods(name.to_owned(), String::new()))
         .await?;
     if as_namespace.nodes.contains_key(name) {
         return node(request, name).await;
@@ -120,15 +120,14 @@ async fn pods_of(request: &Request<'_, impl Controllers>, namespace: &str, node:
 
 async fn pod_list(request: &Request<'_, impl Controllers>, namespace: &str, node: &str) -> Content {
     let snapshot = request
-        .source
-        .ask(&Query::Pods(namespace.to_owned(), node.to_owned()))
+        .ask(Query::Pods(namespace.to_owned(), node.to_owned()))
         .await?;
     if let Some(failure) = &snapshot.failure {
         return Ok(no_namespace(failure));
     }
     Ok(html! {
         table.list {
-            tr { @for heading in ["pod", "state", "node", "addresses"] { th scope="col" { (heading) } } }
+            (heading_row(&["pod", "state", "node", "addresses"]))
             @for pod in &snapshot.pods {
                 @let node = pod.node.as_deref().unwrap_or_default();
                 tr {
@@ -200,8 +199,7 @@ pub(super) async fn node(request: &Request<'_, impl Controllers>, name: &str) ->
     }
     let listed = pod_list(request, "", name).await?;
     let mut heard = request
-        .source
-        .ask(&Query::Exam(Exam::Traffic(vec![name.to_owned()])))
+        .ask(Query::Exam(Exam::Traffic(vec![name.to_owned()])))
         .await?;
     heard
         .exam
@@ -219,7 +217,7 @@ pub(super) async fn node(request: &Request<'_, impl Controllers>, name: &str) ->
                 @if !heard.exam.traffic.is_empty() {
                     h2 { "Its traffic, as neighbours count it" }
                     table.list {
-                        tr { @for heading in ["to", "size", "last packet"] { th scope="col" { (heading) } } }
+                        (heading_row(&["to", "size", "last packet"]))
                         @for it in heard.exam.traffic.iter().take(10) {
                             tr {
                                 td { (link("/node", &it.to)) }

@@ -8,7 +8,7 @@
 
 use maud::{Markup, html};
 
-use super::parts::{findings, link, mark, table, text, title, url};
+use super::parts::{findings, heading_row, link, mark, table, text, title, url};
 use super::{Content, Controllers, Request, arcs};
 use crate::Query;
 use crate::bgp::BgpSession;
@@ -21,7 +21,7 @@ use crate::holders::{Held, State};
 use crate::words::{count, list};
 
 pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
-    let mut snapshot = request.source.ask(&Query::Status).await?;
+    let mut snapshot = request.ask(Query::Status).await?;
     let (changes, _) = request.answer(Query::Changes(7, String::new())).await?;
     let is_small = snapshot.nodes.len() <= COLUMNS;
     let alone = snapshot
@@ -35,14 +35,10 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
     let alone = Vec::from_iter(alone.map(|it| it.0.clone()).take(COLUMNS));
     let query = Query::Fabric(alone.clone(), first.collect());
     if !alone.is_empty() {
-        snapshot.exam = request
-            .source
-            .ask(&Query::Exam(Exam::Traffic(alone)))
-            .await?
-            .exam;
+        snapshot.exam = request.ask(Query::Exam(Exam::Traffic(alone))).await?.exam;
     }
     let status = snapshot.answer(&Query::Status, request.now_ms);
-    let fabric = request.source.ask(&query).await?.grid;
+    let fabric = request.ask(query).await?.grid;
     let all = status.findings();
     let total = all.first().map(|total| &total.summary);
     let urgent = Vec::from_iter(
@@ -84,7 +80,7 @@ fn sessions(all: &[BgpSession]) -> Markup {
         @if !shown.is_empty() {
             h2 { "BGP sessions" }
             table.list {
-                tr { @for heading in ["peer", "router", "replica", "state"] { th scope="col" { (heading) } } }
+                (heading_row(&["peer", "router", "replica", "state"]))
                 @for session in shown.iter().take(FINDINGS) {
                     tr {
                         td { (text(&session.peer)) }
@@ -108,7 +104,7 @@ fn addresses(all: &[Held]) -> Markup {
         @if !all.is_empty() {
             h2 { "Announced addresses" }
             table.list {
-                tr { @for heading in ["address", "of", "holder", "candidates"] { th scope="col" { (heading) } } }
+                (heading_row(&["address", "of", "holder", "candidates"]))
                 @for held in shown.iter().take(FINDINGS) {
                     tr {
                         td { (held.address) }
@@ -129,7 +125,7 @@ fn floating(all: &[Floating]) -> Markup {
         @if !all.is_empty() {
             h2 { "Floating addresses" }
             table.list {
-                tr { @for heading in ["address", "inside", "router"] { th scope="col" { (heading) } } }
+                (heading_row(&["address", "inside", "router"]))
                 @for it in all.iter().take(FINDINGS) {
                     tr {
                         td { (link("/pod", &it.address.to_string())) }

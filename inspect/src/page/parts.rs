@@ -85,13 +85,17 @@ pub(super) fn definitions(fields: &[(&str, String)]) -> Markup {
     }
 }
 
+pub(super) fn heading_row(headings: &[&str]) -> Markup {
+    html! { tr { @for heading in headings { th scope="col" { (heading) } } } }
+}
+
 /// The first rows of an answer's table. With `path`, the first cell of each row is a link.
 pub(super) fn table(answer: &Answer, path: Option<&str>) -> Markup {
     html! {
         @for block in &answer.blocks {
             @if let Block::Table(headings, rows) = block {
                 table.list {
-                    tr { @for heading in *headings { th scope="col" { (heading) } } }
+                    (heading_row(headings))
                     @for row in rows.iter().take(ROWS) {
                         tr {
                             @for (number, cell) in row.iter().enumerate() {

@@ -50,18 +50,11 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>, from: &str, to
     }
     let snapshot = request.source.ask(&detailed).await?;
     let answer = snapshot.answer(&query(from, to, &[]), request.now_ms);
-    let mut paths = Vec::from_iter(
-        snapshot
-            .trace
-            .iter()
-            .flat_map(|it| &it.paths)
-            .filter(|it| !it.hops.is_empty()),
-    );
-    paths.sort_by_cached_key(|path| path_finding(path, &snapshot).level);
+    let paths = drawn(&snapshot);
     Ok(html! {
         (path_form(from, to, request.get("probe")))
         (headline(&answer))
-        @for path in paths.iter().take(PATHS) { (line(path, &snapshot)) }
+        @for (level, path) in paths.iter().take(PATHS) { (line(*level, path, &snapshot)) }
         @if paths.len() > PATHS { p.sub { (paths.len() - PATHS) " more are not drawn." } }
         @if let Some(traced) = snapshot.trace.as_ref().filter(|_| !paths.is_empty()) {
             details {
@@ -75,9 +68,17 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>, from: &str, to
     })
 }
 
-fn line(path: &PathFacts, snapshot: &Facts) -> Markup {
+/// Returns the paths of a trace that have hops, each with its level, the worst first.
+pub(super) fn drawn(snapshot: &Facts) -> Vec<(Level, &PathFacts)> {
+    let paths = snapshot.trace.iter().flat_map(|it| &it.paths);
+    let paths = paths.filter(|it| !it.hops.is_empty());
+    let mut paths = Vec::from_iter(paths.map(|it| (path_finding(it, snapshot).level, it)));
+    paths.sort_by_key(|it| it.0);
+    paths
+}
+
+fn line(level: Level, path: &PathFacts, snapshot: &Facts) -> Markup {
     let legs = path.nodes.iter().zip(path.hops.split(Hop::crosses_nodes));
-    let level = path_finding(path, snapshot).level;
     let end = match level {
         Level::Problem => "ends here",
         Level::Unknown => "not known",

@@ -8,8 +8,8 @@ use maud::{Markup, html};
 use textwrap::core::display_width;
 
 use super::parts::text;
+use super::path::drawn;
 use crate::Answer;
-use crate::answer::path_finding;
 use crate::document::{Layout, Level};
 use crate::facts::{Facts, Hop, PathFacts};
 
@@ -17,19 +17,8 @@ impl Facts {
     /// Returns an SVG document with the answer to a trace.
     #[must_use]
     pub fn picture(&self, answer: &Answer) -> String {
-        let paths = self
-            .trace
-            .iter()
-            .flat_map(|it| &it.paths)
-            .filter(|it| !it.hops.is_empty());
-        let mut paths = Vec::from_iter(paths.map(|it| (path_finding(it, self).level, it)));
-        paths.sort_by_key(|it| it.0);
-        let rows = Vec::from_iter(
-            paths
-                .iter()
-                .take(PATHS)
-                .map(|(level, path)| row(*level, path)),
-        );
+        let paths = drawn(self).into_iter().take(PATHS);
+        let rows = Vec::from_iter(paths.map(|(level, path)| row(level, path)));
         let words = answer.text(Layout {
             width: Some(80),
             has_colour: false,

@@ -29,8 +29,7 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
 
 async fn of_namespaces(request: &Request<'_, impl Controllers>) -> Content {
     let fabric = request
-        .source
-        .ask(&Query::Fabric(Vec::new(), Vec::new()))
+        .ask(Query::Fabric(Vec::new(), Vec::new()))
         .await?
         .grid;
     let relation = |from: &Row, to: &Row| {
@@ -68,8 +67,7 @@ async fn of_pods(
 ) -> Content {
     let ask = async |switch: &str| {
         request
-            .source
-            .ask(&Query::Pods(switch.to_owned(), String::new()))
+            .ask(Query::Pods(switch.to_owned(), String::new()))
             .await
     };
     let both = [ask(from).await?, ask(to).await?];
