@@ -20,6 +20,8 @@ use weft_schema::Table;
 use weft_schema::health_check::{self, Endpoint};
 use weft_schema::nb::{LoadBalancer, LoadBalancerHealthCheck};
 
+use crate::maps::SetOrRemove as _;
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Results {
@@ -38,11 +40,10 @@ impl Results {
     pub(crate) fn set_balancer(&mut self, uuid: Uuid, row: Option<&Arc<LoadBalancer>>) {
         let row = row.filter(|row| !row.health_check.is_empty());
         let before = self.endpoints(uuid);
-        match row {
-            Some(row) => drop(self.balancers.insert(uuid, Arc::clone(row))),
-            None if before.is_empty() && !self.balancers.contains_key(&uuid) => return,
-            None => drop(self.balancers.remove(&uuid)),
+        if row.is_none() && !self.balancers.contains_key(&uuid) {
+            return;
         }
+        self.balancers.set_or_remove(uuid, row.cloned());
         self.update_endpoints(uuid, &before);
     }
 
@@ -52,10 +53,7 @@ impl Results {
         let of = balancers.filter(|(_, balancer)| balancer.health_check.contains(&uuid));
         let of: Vec<Uuid> = of.map(|(balancer, _)| *balancer).collect();
         let before: Vec<_> = of.iter().map(|uuid| self.endpoints(*uuid)).collect();
-        match row {
-            Some(row) => drop(self.checks.insert(uuid, Arc::clone(row))),
-            None => drop(self.checks.remove(&uuid)),
-        }
+        self.checks.set_or_remove(uuid, row.cloned());
         for (balancer, before) in of.into_iter().zip(before) {
             self.update_endpoints(balancer, &before);
         }

@@ -52,6 +52,7 @@ mod inspector;
 mod legacy;
 mod mailbox;
 mod main_loop;
+mod maps;
 mod node;
 pub mod nodes;
 pub mod northbound;

@@ -36,6 +36,7 @@ use weft_untrusted::ProblemQueue;
 
 use crate::chassis::Localnets;
 use crate::health_check;
+use crate::maps::SetOrRemove as _;
 use crate::ports::Terms;
 
 use addressing::{Addressing, derive};
@@ -365,11 +366,8 @@ impl Northbound {
     }
 
     fn apply_row(&mut self, change: RowChange, update: &mut Outcome) {
-        let key = key_of(&change);
-        let old = match &change.row {
-            Some(row) => self.known.insert(key, row.clone()),
-            None => self.known.remove(&key),
-        };
+        let (key, row) = (key_of(&change), change.row.clone());
+        let old = self.known.set_or_remove(key, row);
         // The controller's own write returns in this way for every port, and needs no typed row.
         if let (Some(old), Some(new)) = (old, &change.row)
             && *change.table == *LogicalSwitchPort::NAME
@@ -550,9 +548,8 @@ impl Northbound {
         row: Option<&Arc<LogicalRouterPort>>,
         update: &mut Outcome,
     ) {
-        self.direct.remove(&uuid);
         let networks = row.and_then(|row| direct::networks(row));
-        self.direct.extend(networks.map(|it| (uuid, it)));
+        self.direct.set_or_remove(uuid, networks);
         let old = self.router_ports.remove(&uuid);
         if let Some(old) = &old
             && self.router_port_names.get(&old.name) == Some(&uuid)
@@ -574,10 +571,7 @@ impl Northbound {
     }
 
     fn apply_switch(&mut self, uuid: Uuid, row: Option<&Arc<LogicalSwitch>>, update: &mut Outcome) {
-        let old = match row {
-            Some(row) => self.switches.insert(uuid, row.clone()),
-            None => self.switches.remove(&uuid),
-        };
+        let old = self.switches.set_or_remove(uuid, row.cloned());
         let [before, after] = [old.as_ref(), row].map(|row| {
             let ports = row.into_iter().flat_map(|row| &row.ports);
             ports.copied().collect::<BTreeSet<Uuid>>()

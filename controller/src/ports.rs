@@ -29,6 +29,7 @@ use uuid::Uuid;
 use weft_compiler::{NodeName, Ofport};
 use weft_schema::internal::live_migration::requested_nodes;
 
+use crate::maps::SetOrRemove as _;
 use crate::visits::CountedMap;
 
 use aliases::Aliases;
@@ -307,17 +308,11 @@ impl Ports {
             let mut refusals = BTreeSet::new();
             let (holder, target) = self.decide(&port, &mut refusals);
             if self.targets.get(&port) != target.as_ref() {
-                match &target {
-                    Some(bound) => self.targets.insert(port.clone(), bound.clone()),
-                    None => self.targets.remove(&port),
-                };
+                self.targets.set_or_remove(port.clone(), target.clone());
                 self.changed_targets.insert(port.clone(), target);
             }
             if self.bound.get(&port) != holder.as_ref() {
-                match &holder {
-                    Some(bound) => self.bound.insert(port.clone(), bound.clone()),
-                    None => self.bound.remove(&port),
-                };
+                self.bound.set_or_remove(port.clone(), holder.clone());
                 decisions.bindings.push((port.clone(), holder));
             }
             let known = self.refused.remove(&port).unwrap_or_default();

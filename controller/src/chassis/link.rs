@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 use weft_schema::vswitch::Interface;
 
+use crate::maps::SetOrRemove as _;
+
 /// The state of the interfaces that are internal or have no link. All others are working devices.
 #[derive(Debug, Default)]
 pub(super) struct Links(BTreeMap<Uuid, State>);
@@ -28,10 +30,8 @@ impl Links {
             // The switch cannot open a device that does not exist.
             is_down: link_state == Some("down") || row.ofport == Some(-1),
         });
-        match state.filter(|it| *it != State::default()) {
-            Some(state) => self.0.insert(uuid, state),
-            None => self.0.remove(&uuid),
-        };
+        let unusual = state.filter(|it| *it != State::default());
+        self.0.set_or_remove(uuid, unusual);
     }
 
     /// Returns whether a bridge with these interfaces has no way out. They must not include the

@@ -29,6 +29,7 @@ use weft_schema::{RowId, Table as _};
 use super::{Cluster, ClusterEffect, Duty, Link};
 use crate::chassis::Readiness;
 use crate::examination::{Hearing, Peers};
+use crate::maps::SetOrRemove as _;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -57,10 +58,8 @@ pub(super) struct Encryption {
 impl Encryption {
     /// Replaces what is known about a node. The default forgets it.
     pub(super) fn set_readiness(&mut self, node: &NodeName, readiness: Readiness) {
-        let before = match readiness == Readiness::default() {
-            true => self.nodes.remove(node),
-            false => self.nodes.insert(node.clone(), readiness),
-        };
+        let known = Some(readiness).filter(|it| *it != Readiness::default());
+        let before = self.nodes.set_or_remove(node.clone(), known);
         let before = before.unwrap_or_default();
         for (step, count) in Step::ALL.into_iter().zip(&mut self.reached).skip(1) {
             *count += usize::from(readiness.step >= step);

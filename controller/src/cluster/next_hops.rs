@@ -16,6 +16,7 @@ use weft_ovsdb::Operation;
 use weft_schema::{Table as _, nb};
 
 use super::Cluster;
+use crate::maps::SetOrRemove as _;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -33,21 +34,15 @@ pub(super) struct NextHops {
 
 impl NextHops {
     pub(super) fn set_row(&mut self, uuid: Uuid, row: Option<&nb::Bfd>) {
-        self.rows.remove(&uuid);
-        if let Some(row) = row {
-            self.rows.insert(uuid, row.clone());
-            self.stale.insert(uuid);
-        }
+        self.rows.set_or_remove(uuid, row.cloned());
+        self.stale.extend(row.map(|_| uuid));
     }
 
     /// Takes the nodes of the rows that a compilation has changed.
     pub(super) fn set_nodes(&mut self, changes: BTreeMap<Uuid, Option<Vec<NodeName>>>) {
         for (row, nodes) in changes {
             self.stale.insert(row);
-            match nodes {
-                Some(nodes) => self.nodes.insert(row, nodes),
-                None => self.nodes.remove(&row),
-            };
+            self.nodes.set_or_remove(row, nodes);
         }
     }
 

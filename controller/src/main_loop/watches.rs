@@ -16,6 +16,7 @@ use weft_inspect::internal::{candidates, set_holder_group, take_next_hops};
 
 use super::Main;
 use crate::cluster::ClusterEvent;
+use crate::maps::SetOrRemove as _;
 
 impl Main {
     /// Takes the watches and groups that a compilation has changed.
@@ -28,19 +29,13 @@ impl Main {
             set_holder_group(&mut self.observer, uuid, group);
         }
         for (node, tunnels) in changes.mirrors {
-            match tunnels {
-                Some(tunnels) => self.mirrors.insert(node.clone(), tunnels),
-                None => self.mirrors.remove(&node),
-            };
+            self.mirrors.set_or_remove(node.clone(), tunnels);
             if self.nodes.get(&node).is_some_and(|it| it.has_watches) {
                 self.send_watches(&node);
             }
         }
         for (node, watches) in changes.watches {
-            match watches {
-                Some(watches) => self.watches.insert(node.clone(), watches),
-                None => self.watches.remove(&node),
-            };
+            self.watches.set_or_remove(node.clone(), watches);
             if self.nodes.get(&node).is_some_and(|it| it.has_watches) {
                 self.send_watches(&node);
             }

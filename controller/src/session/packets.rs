@@ -46,6 +46,7 @@ use weft_compiler::pipeline::meter;
 use weft_untrusted::Allowance;
 
 use super::Effect;
+use crate::maps::SetOrRemove as _;
 
 pub(super) use domain_names::BARRIER_XID;
 
@@ -205,10 +206,7 @@ impl Packets {
         let Some(rate) = meter::rate_of_reports(id) else {
             return;
         };
-        match is_wanted {
-            true => self.log_rates.insert(id, rate),
-            false => self.log_rates.remove(&id),
-        };
+        self.log_rates.set_or_remove(id, is_wanted.then_some(rate));
         // In one second a meter passes its burst and its rate, which are equal.
         let most = self.log_rates.values().map(|rate| *rate as usize * 2);
         self.logs = Allowance::new(most.sum(), SECOND);

@@ -19,6 +19,7 @@ use weft_schema::nb::LogicalSwitchPort;
 use super::Southbound;
 use super::news::{Global, News, Node};
 use crate::cluster::{Cluster, Now};
+use crate::maps::SetOrRemove as _;
 use crate::northbound::{ParentChanges, Stamp};
 
 /// See the [module](self).
@@ -168,11 +169,7 @@ impl Feed {
             {
                 node.progress = node.progress.or(cluster.stored_progress());
             }
-            let before = match node.clone() {
-                Some(node) => self.nodes.insert(name.clone(), node),
-                None => self.nodes.remove(&name),
-            };
-            if before != node {
+            if self.nodes.set_or_remove(name.clone(), node.clone()) != node {
                 nodes.push((name, node));
             }
         }

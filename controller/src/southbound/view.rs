@@ -23,6 +23,7 @@ use super::handover::Handovers;
 use super::news::{Global, News, Node};
 use super::port::{self, Port, Role};
 use crate::chassis::CMS_OPTIONS;
+use crate::maps::SetOrRemove as _;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -111,34 +112,33 @@ impl View {
             self.set_row(change);
         }
         for (port, node) in news.bindings {
-            set(&mut self.bindings, Arc::clone(&port), node);
+            self.bindings.set_or_remove(port.clone(), node);
             self.mark_readers(&Read::Parent(Arc::clone(&port)));
             self.dirty.ports.insert(port);
         }
         for (port, node) in news.targets {
-            set(&mut self.targets, Arc::clone(&port), node);
+            self.targets.set_or_remove(port.clone(), node);
             self.mark_readers(&Read::Parent(Arc::clone(&port)));
             self.dirty.ports.insert(port);
         }
         for (port, parent) in news.virtual_parents {
-            set(&mut self.virtual_parents, Arc::clone(&port), parent);
+            self.virtual_parents.set_or_remove(port.clone(), parent);
             self.dirty.ports.insert(port);
         }
         for (datapath, key) in news.assignments.datapaths {
-            set(&mut self.datapath_keys, datapath, key);
+            self.datapath_keys.set_or_remove(datapath, key);
             self.dirty.datapaths.insert(datapath);
         }
         for (listing @ (port, _), key) in news.assignments.ports {
-            self.port_keys.remove(&listing);
-            self.port_keys.extend(key.map(|key| (listing, key)));
+            self.port_keys.set_or_remove(listing, key);
             self.mark_port(port);
         }
         for (router, node) in news.assignments.residences {
-            set(&mut self.residences, router, node);
+            self.residences.set_or_remove(router, node);
             self.mark_readers(&Read::Residence(router));
         }
         for (router, node) in news.holders {
-            set(&mut self.holders, router, node);
+            self.holders.set_or_remove(router, node);
             self.mark_readers(&Read::Residence(router));
         }
         for (name, node) in news.nodes {
@@ -236,7 +236,7 @@ impl View {
             all.map(|(key, value)| (key.to_owned(), value)).collect()
         });
         if self.datapaths.get(&uuid) != ids.as_ref() {
-            set(&mut self.datapaths, uuid, ids);
+            self.datapaths.set_or_remove(uuid, ids);
             self.dirty.datapaths.insert(uuid);
         }
     }
@@ -253,7 +253,7 @@ impl View {
         if port.is_none() {
             self.up.remove(&uuid);
         }
-        set(&mut self.ports, uuid, port);
+        self.ports.set_or_remove(uuid, port);
     }
 
     fn set_node(&mut self, name: NodeName, node: Option<Node>) {
@@ -400,11 +400,8 @@ impl View {
             let readers = self.readers.entry(read.clone()).or_default();
             readers.insert(Arc::clone(&port));
         }
-        set(
-            &mut self.reads,
-            port,
-            Some(reads).filter(|it| !it.is_empty()),
-        );
+        let reads = Some(reads).filter(|it| !it.is_empty());
+        self.reads.set_or_remove(port, reads);
     }
 
     fn mark_readers(&mut self, read: &Read) {
@@ -431,13 +428,6 @@ fn chassis_rows(name: &str) -> [Uuid; 2] {
 
 fn id<T: Table>(name: &str) -> Uuid {
     RowId::<T>::derived(name).uuid()
-}
-
-fn set<K: Eq + std::hash::Hash, V>(map: &mut HashMap<K, V>, key: K, value: Option<V>) {
-    match value {
-        Some(value) => map.insert(key, value),
-        None => map.remove(&key),
-    };
 }
 
 /// Returns whether the set has changed.
