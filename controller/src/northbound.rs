@@ -264,23 +264,21 @@ impl Northbound {
 
     /// Returns whether a port has the type `localport`.
     pub(crate) fn is_localport(&self, port: &str) -> bool {
-        let port = self.port_names.get(port).and_then(|it| self.port(it));
-        port.is_some_and(|port| port.kind == "localport")
+        self.named(port)
+            .is_some_and(|it| it.row.kind == "localport")
     }
 
     /// Returns MAC, addresses and gateways of a logical switch port.
     #[must_use]
     pub fn addressing(&self, port: &str) -> Option<Addressing> {
-        let port = self.port(self.port_names.get(port)?)?;
+        let port = &*self.named(port)?.row;
         let given = |key| port.external_ids.get(key).cloned();
-        let switch = self.switch_of(port.uuid);
-        let switch = switch.and_then(|switch| self.switches.get(switch));
         // The search for networks reads all ports of the switch, and given addresses need none.
         let networks = || match port.external_ids.contains_key(keys::ADDRESSES) {
             true => Vec::new(),
             false => self.router_networks(port.uuid),
         };
-        let mut addressing = derive(port, switch.map(Arc::as_ref), networks);
+        let mut addressing = derive(port, self.switch_of(port.uuid), networks);
         if let Some(addresses) = given(keys::ADDRESSES) {
             addressing.addresses = addresses;
             addressing.gateways = given(keys::GATEWAYS).unwrap_or_default();
@@ -316,7 +314,7 @@ impl Northbound {
 
     /// Returns the further values of `iface-id` that claim a port.
     pub(crate) fn aliases(&self, port: &str) -> Vec<Arc<str>> {
-        let port = self.port_names.get(port).and_then(|it| self.ports.get(it));
+        let port = self.named(port);
         let ids = port.into_iter().flat_map(|port| iface_ids(&port.row));
         ids.map(Arc::from).collect()
     }
@@ -324,7 +322,7 @@ impl Northbound {
     /// Returns the current value of `Logical_Switch_Port.up` in the database.
     #[must_use]
     pub fn is_up(&self, port: &str) -> Option<bool> {
-        self.ports.get(self.port_names.get(port)?)?.stored_up
+        self.named(port)?.stored_up
     }
 
     /// Returns the transaction that updates `up`, offline endpoints, `sb_cfg` and `hv_cfg`. Empty
@@ -500,7 +498,7 @@ impl Northbound {
             self.ports.insert(uuid, port);
         }
         if old.iter().chain(row).any(|row| row.kind == ROUTER) {
-            self.answers_of_switch_of(uuid, update);
+            self.answers_of_ports(self.siblings(uuid), update);
         }
         self.store_up(uuid, row.and_then(|row| row.up));
     }
@@ -516,6 +514,10 @@ impl Northbound {
         } else {
             self.up_pending.remove(&uuid);
         }
+    }
+
+    fn named(&self, port: &str) -> Option<&Port> {
+        self.ports.get(self.port_names.get(port)?)
     }
 
     fn port(&self, uuid: &Uuid) -> Option<&LogicalSwitchPort> {
@@ -566,7 +568,7 @@ impl Northbound {
             .filter_map(|name| self.peers.get(name))
             .flatten()
         {
-            self.answers_of_switch_of(*peer, update);
+            self.answers_of_ports(self.siblings(*peer), update);
         }
     }
 
@@ -594,29 +596,18 @@ impl Northbound {
     }
 
     /// Returns the first switch that lists a port.
-    fn switch_of(&self, port: Uuid) -> Option<&Uuid> {
-        let mut listings = self
-            .listings
-            .range((port, Uuid::nil())..=(port, Uuid::max()));
-        listings.next().map(|(_, switch)| switch)
+    fn switch_of(&self, port: Uuid) -> Option<&LogicalSwitch> {
+        let all = (port, Uuid::nil())..=(port, Uuid::max());
+        let (_, switch) = self.listings.range(all).next()?;
+        self.switches.get(switch).map(Arc::as_ref)
     }
 
-    fn answers_of_switch_of(&self, port: Uuid, update: &mut Outcome) {
-        if let Some(switch) = self.switch_of(port) {
-            self.answers_of_switch(*switch, update);
-        }
+    /// Returns all ports of a port's switch.
+    fn siblings(&self, port: Uuid) -> impl Iterator<Item = &Uuid> {
+        self.switch_of(port).into_iter().flat_map(|it| &it.ports)
     }
 
-    /// Marks the ports of a switch that get their networks from its router ports.
-    fn answers_of_switch(&self, switch: Uuid, update: &mut Outcome) {
-        let ports = self
-            .switches
-            .get(&switch)
-            .into_iter()
-            .flat_map(|switch| &switch.ports);
-        self.answers_of_ports(ports, update);
-    }
-
+    /// Marks those of these ports that get their networks from the router ports of their switch.
     fn answers_of_ports<'a>(&self, ports: impl Iterator<Item = &'a Uuid>, update: &mut Outcome) {
         let derived = ports.filter_map(|port| self.port(port)).filter(|port| {
             port.kind.is_empty() && !port.external_ids.contains_key(keys::ADDRESSES)
@@ -627,14 +618,8 @@ impl Northbound {
     }
 
     fn router_networks(&self, port: Uuid) -> Vec<String> {
-        let switch = self
-            .switch_of(port)
-            .and_then(|switch| self.switches.get(switch));
-        let siblings = switch
-            .into_iter()
-            .flat_map(|switch| &switch.ports)
-            .filter_map(|port| self.port(port));
-        siblings
+        self.siblings(port)
+            .filter_map(|sibling| self.port(sibling))
             .filter(|sibling| sibling.kind == ROUTER)
             .filter_map(|sibling| sibling.options.get(keys::ROUTER_PORT))
             .filter_map(|name| self.router_ports.get(self.router_port_names.get(name)?))

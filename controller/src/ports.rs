@@ -26,7 +26,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::{NodeName, Ofport};
+use weft_compiler::{Binding, NodeName, Ofport};
 use weft_schema::internal::live_migration::requested_nodes;
 
 use crate::maps::SetOrRemove as _;
@@ -96,6 +96,27 @@ pub struct Bound {
     pub enforced_mtu: Option<u16>,
 }
 
+impl Bound {
+    fn of(((node, row), claim): &Rival) -> Bound {
+        Bound {
+            node: node.clone(),
+            row: *row,
+            interface: claim.interface.clone(),
+            ofport: claim.ofport,
+            enforced_mtu: claim.enforced_mtu,
+        }
+    }
+
+    /// Returns the part that the compiler needs.
+    pub(crate) fn binding(&self) -> Binding {
+        Binding {
+            node: self.node.clone(),
+            ofport: self.ofport,
+            enforced_mtu: self.enforced_mtu,
+        }
+    }
+}
+
 /// A refused claim. Its text is logged as a warning.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Refusal {
@@ -141,22 +162,11 @@ impl fmt::Display for Refusal {
             Reason::RequestedElsewhere(node) => {
                 write!(f, "options:requested-chassis reserves for node {node}")
             }
-            Reason::OtherVersion {
-                wanted,
-                found: Some(found),
-            } => {
+            Reason::OtherVersion { wanted, found } => {
+                let found = found.as_deref().unwrap_or("no external_ids:iface-id-ver");
                 write!(
                     f,
                     "options:iface-id-ver reserves for {wanted}; the interface has {found}"
-                )
-            }
-            Reason::OtherVersion {
-                wanted,
-                found: None,
-            } => {
-                write!(
-                    f,
-                    "options:iface-id-ver reserves for {wanted}; the interface has no external_ids:iface-id-ver"
                 )
             }
             Reason::HeldBy { node, interface } => {
@@ -386,14 +396,7 @@ impl Ports {
 
     /// Returns all interfaces that claim a port, sorted by node and row.
     pub(crate) fn claimants(&self, port: &Arc<str>) -> impl Iterator<Item = Bound> {
-        let claims = self.claims.get(port).into_iter().flatten();
-        claims.map(|((node, row), claim)| Bound {
-            node: node.clone(),
-            row: *row,
-            interface: claim.interface.clone(),
-            ofport: claim.ofport,
-            enforced_mtu: claim.enforced_mtu,
-        })
+        self.claims.get(port).into_iter().flatten().map(Bound::of)
     }
 
     /// Returns the refused claims of a port.
@@ -440,12 +443,11 @@ impl Ports {
                 reason,
             });
         };
-        let second = terms.nodes().nth(1);
         let (mut on_first, mut on_second) = (Vec::new(), Vec::new());
         for rival @ ((node, _), claim) in claims {
             match terms.objection(node, claim) {
                 Some(reason) => refuse(rival, reason),
-                None if second == Some(node.as_str()) => on_second.push(rival),
+                None if terms.has_target(node) => on_second.push(rival),
                 None => on_first.push(rival),
             }
         }
@@ -475,14 +477,7 @@ impl Ports {
             current.any(|it| it.node == *node && it.row == *row)
                 && (claim.is_installed || had.is_none())
         });
-        let ((node, row), claim) = holds.or(had).or(good.first())?;
-        Some(Bound {
-            node: node.clone(),
-            row: *row,
-            interface: claim.interface.clone(),
-            ofport: claim.ofport,
-            enforced_mtu: claim.enforced_mtu,
-        })
+        holds.or(had).or(good.first()).copied().map(Bound::of)
     }
 }
 

@@ -79,12 +79,7 @@ impl Cluster {
         let Some(Underlay { mtu: underlay, .. }) = self.mtus.underlays.values().next() else {
             return;
         };
-        let over_ipv6 = self
-            .mtus
-            .underlays
-            .values()
-            .any(|underlay| underlay.is_ipv6);
-        let overhead = if over_ipv6 {
+        let overhead = if self.mtus.underlays.values().any(|it| it.is_ipv6) {
             keys::TUNNEL_OVERHEAD_IPV6
         } else {
             keys::TUNNEL_OVERHEAD_IPV4
@@ -98,7 +93,7 @@ impl Cluster {
             mtu: underlay,
         });
         if mtu != self.mtus.tunnel || direct != self.mtus.direct {
-            self.compilations.inputs.push(Update::TunnelMtu(Some(mtu)));
+            self.compilations.push(Update::TunnelMtu(Some(mtu)));
             (self.mtus.tunnel, self.mtus.direct) = (mtu, direct);
             self.stale.answers.extend(self.bound.names().cloned());
         }
@@ -121,18 +116,17 @@ impl Cluster {
 
     pub(super) fn send_answers(&mut self, effects: &mut Vec<ClusterEffect>) {
         let mut batches: BTreeMap<NodeName, Vec<(Uuid, Option<Answer>)>> = BTreeMap::new();
+        let mut send = |node: &NodeName, row: Uuid, answer: Option<Answer>| {
+            batches.entry(node.clone()).or_default().push((row, answer));
+        };
         for (node, row) in self.stale.retracted.drain(..) {
-            batches.entry(node).or_default().push((row, None));
+            send(&node, row, None);
         }
         let stale = std::mem::take(&mut self.stale.answers);
         for ((node, row), claim) in stale.iter().flat_map(|port| self.ports.losers(port)) {
             let member = self.members.get(node);
             if member.is_some_and(|it| it.facts.is_some() && it.spec.charge.is_ours()) {
-                let refusal = Answer::refusal(claim.iface_id.clone());
-                batches
-                    .entry(node.clone())
-                    .or_default()
-                    .push((*row, Some(refusal)));
+                send(node, *row, Some(Answer::refusal(claim.iface_id.clone())));
             }
         }
         let interfaces = stale.iter().flat_map(|port| {
@@ -172,16 +166,11 @@ impl Cluster {
             };
             let digest = answer.digest();
             if member.answers.insert(bound.row, digest) != Some(digest) {
-                batches
-                    .entry(bound.node.clone())
-                    .or_default()
-                    .push((bound.row, Some(answer)));
+                send(&bound.node, bound.row, Some(answer));
             }
         }
-        effects.extend(
-            batches
-                .into_iter()
-                .map(|(node, answers)| ClusterEffect::Answer(node, answers)),
-        );
+        for (node, answers) in batches {
+            effects.push(ClusterEffect::Answer(node, answers));
+        }
     }
 }

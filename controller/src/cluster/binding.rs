@@ -3,8 +3,8 @@
 
 use std::time::Instant;
 
+use weft_compiler::NodeName;
 use weft_compiler::internal::Update;
-use weft_compiler::{Binding, NodeName};
 
 use super::Cluster;
 use super::bound_ports::{BoundPort, Stage};
@@ -70,14 +70,8 @@ impl Cluster {
                             lsp = %port, node = %bound.node, interface = %bound.interface, ofport = bound.ofport.get(), "port bound"
                         );
                     }
-                    let binding = Binding {
-                        node: bound.node.clone(),
-                        ofport: bound.ofport,
-                        enforced_mtu: bound.enforced_mtu,
-                    };
-                    self.compilations
-                        .inputs
-                        .push(Update::Binding(port.clone(), Some(binding)));
+                    let input = Update::Binding(port.clone(), Some(bound.binding()));
+                    self.compilations.push(input);
                     self.stale.answers.insert(port.clone());
                     self.take_zone(&port, &bound);
                     let member = self.members.get(&bound.node);
@@ -96,9 +90,7 @@ impl Cluster {
                         let node = node.map(tracing::field::display);
                         tracing::info!(lsp = %port, node, "port released");
                     }
-                    self.compilations
-                        .inputs
-                        .push(Update::Binding(port.clone(), None));
+                    self.compilations.push(Update::Binding(port.clone(), None));
                     self.northbound.set_up(&port, false);
                 }
             }

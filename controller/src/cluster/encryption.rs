@@ -194,7 +194,7 @@ impl Cluster {
             state.since =
                 self.compilations.generation + 1 + u64::from(self.compilations.is_running);
             state.is_compiling = true;
-            self.compilations.inputs.push(Update::Encryption(step));
+            self.compilations.push(Update::Encryption(step));
         }
     }
 

@@ -27,7 +27,7 @@ pub(super) struct Goal {
 /// The inputs of the next compilation, and the nodes that lack the results of earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct Compilations {
-    pub(super) inputs: Vec<Update>,
+    inputs: Vec<Update>,
     /// True if a compilation is needed even without inputs.
     pub(super) is_due: bool,
     pub(super) is_running: bool,
@@ -38,6 +38,13 @@ pub(super) struct Compilations {
     /// Those of them that have got none. Each compilation looks at these, but not at the others,
     /// which may be thousands while switches are filled.
     pub(super) unserved: BTreeSet<NodeName>,
+}
+
+impl Compilations {
+    /// Adds an input to the next compilation.
+    pub(super) fn push(&mut self, input: Update) {
+        self.inputs.push(input);
+    }
 }
 
 /// The values of `nb_cfg` on their way to `sb_cfg` and `hv_cfg`.
@@ -64,13 +71,12 @@ impl Cluster {
         let goal = self.northbound.nb_cfg();
         let is_goal_new = goal.is_some_and(|cfg| self.is_awaited(cfg));
         if self.compilations.is_running
-            || !self.start.is_read
-            || self.start.is_held
+            || !self.start.has_all_rows()
             || (self.compilations.inputs.is_empty() && !self.compilations.is_due && !is_goal_new)
         {
             return;
         }
-        if !self.start.is_filled || !self.start.has_stopped_waiting && !self.members.is_empty() {
+        if !self.start.has_stopped_waiting && !self.members.is_empty() {
             return;
         }
         self.compilations.is_running = true;
@@ -93,10 +99,9 @@ impl Cluster {
                 self.targets.compile(name);
             }
         }
-        self.encryption.compiles(&self.compilations.inputs);
-        effects.push(ClusterEffect::Compile(std::mem::take(
-            &mut self.compilations.inputs,
-        )));
+        let inputs = std::mem::take(&mut self.compilations.inputs);
+        self.encryption.compiles(&inputs);
+        effects.push(ClusterEffect::Compile(inputs));
     }
 
     pub(super) fn compiled(

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use weft_compiler::NodeName;
 use weft_compiler::internal::Update;
-use weft_compiler::{Binding, NodeName};
 use weft_inspect::internal::{Facts, Migration, set_migrations};
 
 use super::Cluster;
@@ -45,13 +45,9 @@ impl Cluster {
             let known = self.bound.get(&port).cloned().into_iter().chain(before);
             let known = known.filter(|it| matches!(it.stage, Stage::Installed(_)));
             installed.0.insert(Arc::clone(&port), known.collect());
-            let binding = target.as_ref().map(|it| Binding {
-                node: it.node.clone(),
-                ofport: it.ofport,
-                enforced_mtu: it.enforced_mtu,
-            });
+            let binding = target.as_ref().map(Bound::binding);
             let input = Update::Target(Arc::clone(&port), binding);
-            self.compilations.inputs.push(input);
+            self.compilations.push(input);
             self.stale.answers.insert(Arc::clone(&port));
             // The new holder may be installed already.
             self.stale.up.insert(Arc::clone(&port));

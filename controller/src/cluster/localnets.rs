@@ -43,7 +43,7 @@ impl Cluster {
     /// Sends the localnet ports to nodes that do not have the current list. Waits until the whole
     /// northbound database is read, so that no patch port is removed by mistake.
     pub(super) fn send_localnets(&mut self, effects: &mut Vec<ClusterEffect>) {
-        if !self.start.is_read || self.start.is_held || !self.start.is_filled {
+        if !self.start.has_all_rows() {
             return;
         }
         let localnets = self.northbound.localnets();

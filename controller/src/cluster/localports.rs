@@ -68,7 +68,6 @@ impl Cluster {
         };
         self.memory.mark_dirty(node);
         self.compilations
-            .inputs
             .push(Update::Plug(node.clone(), port.clone(), ofport));
     }
 }

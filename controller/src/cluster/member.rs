@@ -101,9 +101,7 @@ impl Cluster {
                 self.mtus.underlays.set(&mut member.underlay, None);
                 if !member.spec.charge.is_ours() {
                     // A later node of the same name may belong to this controller.
-                    self.compilations
-                        .inputs
-                        .push(Update::Kept(name.clone(), true));
+                    self.compilations.push(Update::Kept(name.clone(), true));
                 }
             }
             self.note_progress(&name);
@@ -114,9 +112,7 @@ impl Cluster {
             self.identities.leave(&name);
             self.zones.forget(&name);
             self.ports.set_claims(&name, &BTreeMap::new());
-            self.compilations
-                .inputs
-                .push(Update::Node(name.clone(), None));
+            self.compilations.push(Update::Node(name.clone(), None));
             effects.push(ClusterEffect::Stop(name));
         }
         for (name, spec) in nodes {
@@ -138,9 +134,7 @@ impl Cluster {
                 None => {
                     tracing::info!(node = %name, ovsdb = %spec.ovsdb, "node joined");
                     if !spec.charge.is_ours() {
-                        self.compilations
-                            .inputs
-                            .push(Update::Kept(name.clone(), false));
+                        self.compilations.push(Update::Kept(name.clone(), false));
                     }
                     self.members.insert(name.clone(), Member::new(spec.clone()));
                     self.start.unreported.insert(name.clone());
@@ -172,9 +166,7 @@ impl Cluster {
             return;
         };
         let is_ours = member.spec.charge.is_ours();
-        self.compilations
-            .inputs
-            .push(Update::Kept(name.clone(), is_ours));
+        self.compilations.push(Update::Kept(name.clone(), is_ours));
         if is_ours {
             // The progress of all nodes must be determined again, since it includes this node now.
             (self.goals.reached, self.goals.reaching, self.goals.next) = (None, None, None);
@@ -325,9 +317,7 @@ impl Cluster {
         let used = self.ports.take_claims(name);
         member.withheld.get_or_insert(used);
         if member.compiled.take().is_some() {
-            self.compilations
-                .inputs
-                .push(Update::Node(name.clone(), None));
+            self.compilations.push(Update::Node(name.clone(), None));
         }
         self.set_plugs(name, &BTreeMap::new());
         self.set_system_id(name, None);
@@ -338,9 +328,7 @@ impl Cluster {
             && member.system_id != id
         {
             member.system_id.clone_from(&id);
-            self.compilations
-                .inputs
-                .push(Update::SystemId(name.clone(), id));
+            self.compilations.push(Update::SystemId(name.clone(), id));
         }
     }
 
@@ -386,9 +374,7 @@ impl Cluster {
         let returns = member.released && member.compiled.is_none() && node.is_some();
         if member.compiled != node {
             member.compiled.clone_from(&node);
-            self.compilations
-                .inputs
-                .push(Update::Node(name.clone(), node));
+            self.compilations.push(Update::Node(name.clone(), node));
         }
         // The first report may contain no input for the compiler, but a compilation is needed to
         // release the node.

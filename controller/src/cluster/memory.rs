@@ -59,15 +59,10 @@ impl Cluster {
             return;
         };
         let dead = offer.dead_networks.clone();
-        if member
-            .offer
-            .replace(offer)
-            .unwrap_or_default()
-            .dead_networks
-            != dead
-        {
+        let before = member.offer.replace(offer).unwrap_or_default();
+        if before.dead_networks != dead {
             let update = Update::DeadNetworks(node.clone(), dead);
-            self.compilations.inputs.push(update);
+            self.compilations.push(update);
         }
         self.memory.mark_dirty(node);
     }

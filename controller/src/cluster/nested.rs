@@ -56,15 +56,8 @@ impl Nested {
 
     /// Returns the ports that have stopped being nested since the last call.
     pub(super) fn take_freed(&mut self) -> Vec<Arc<str>> {
-        let freed = |port: &Arc<str>| !self.parents.contains_key(port);
-        let freed: Vec<_> = self
-            .changed
-            .iter()
-            .filter(|port| freed(port))
-            .cloned()
-            .collect();
-        self.changed.retain(|port| self.parents.contains_key(port));
-        freed
+        let is_freed = |port: &Arc<str>| !self.parents.contains_key(port);
+        self.changed.extract_if(.., is_freed).collect()
     }
 
     /// Returns the nested ports to update, each with its parent.

@@ -39,11 +39,8 @@ impl Cluster {
     /// Returns when the nodes reached this `nb_cfg`, in Unix milliseconds, also if that was under
     /// an earlier controller.
     pub(crate) fn reached_at(&self, cfg: i64) -> Option<i64> {
-        let mut stamps = self
-            .northbound
-            .hv_cfg()
-            .into_iter()
-            .chain(self.goals.progress.hv_cfg);
+        let stored = self.stored_progress().into_iter();
+        let mut stamps = stored.chain(self.goals.progress.hv_cfg);
         stamps.find(|it| it.cfg == cfg).map(|it| it.at_ms)
     }
 
@@ -63,11 +60,6 @@ impl Cluster {
         if self.start.is_filled {
             return self.compilations.generation > 0;
         }
-        let mut silent = self
-            .start
-            .unreported
-            .iter()
-            .filter_map(|it| self.members.get(it));
-        self.start.is_read && !self.start.is_held && !silent.any(|member| member.is_expected(now))
+        self.start.is_read && !self.start.is_held && !self.awaits_reports(now)
     }
 }

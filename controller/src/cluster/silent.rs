@@ -41,19 +41,25 @@ pub(super) struct Start {
     pub(super) expected: Tally<Instant>,
 }
 
+impl Start {
+    /// Returns whether the controller has all rows of the northbound database.
+    pub(super) fn has_all_rows(&self) -> bool {
+        self.is_read && self.is_filled && !self.is_held
+    }
+}
+
 impl Cluster {
+    /// Returns whether a node that has never reported may still do so in time.
+    pub(super) fn awaits_reports(&self, now: Instant) -> bool {
+        let names = self.start.unreported.iter();
+        let mut silent = names.filter_map(|it| self.members.get(it));
+        silent.any(|member| member.is_expected(now))
+    }
+
     /// Ends the wait for the first reports, once all nodes have reported or failed.
     pub(super) fn stop_waiting(&mut self, now: Instant) {
-        let is_known = self.start.is_read && self.start.is_filled && !self.start.is_held;
-        if self.start.has_stopped_waiting || !is_known || self.members.is_empty() {
-            return;
-        }
-        let mut silent = self
-            .start
-            .unreported
-            .iter()
-            .filter_map(|it| self.members.get(it));
-        if silent.any(|member| member.is_expected(now)) {
+        let is_known = self.start.has_all_rows() && !self.members.is_empty();
+        if self.start.has_stopped_waiting || !is_known || self.awaits_reports(now) {
             return;
         }
         self.start.has_stopped_waiting = true;
@@ -128,7 +134,6 @@ impl Cluster {
         };
         member.compiled = Some(node.clone());
         self.compilations
-            .inputs
             .push(Update::Node(name.clone(), Some(node)));
         self.set_uplinks(name, Some(Uplinks::Unknown));
         if let Some(record) = record {

@@ -17,7 +17,7 @@ impl Cluster {
         {
             member.uplinks.clone_from(&uplinks);
             let input = Update::Uplinks(name.clone(), uplinks);
-            self.compilations.inputs.push(input);
+            self.compilations.push(input);
             // The MTU of the node's ports depends on its direct path.
             let ports = self.bound.on_node(name).map(|(port, _)| port.clone());
             self.stale.answers.extend(ports);

@@ -29,7 +29,7 @@ impl Cluster {
             if let RowUpdate::Bfd(uuid, row) = &change {
                 self.next_hops.set_row(*uuid, row.as_deref());
             }
-            self.compilations.inputs.push(Update::Nb(change));
+            self.compilations.push(Update::Nb(change));
         }
         for (port, terms) in update.terms {
             if terms.is_some() {

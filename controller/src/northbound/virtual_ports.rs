@@ -99,7 +99,7 @@ impl Northbound {
             }
         }
         for name in take(&mut self.virtual_ports.dirty) {
-            let port = self.port_names.get(&name).and_then(|it| self.port(it));
+            let port = self.named(&name).map(|it| &*it.row);
             let parent = self.virtual_ports.parents.get(&name);
             let listed = || port.into_iter().flat_map(virtual_parents);
             let parent = parent.filter(|parent| listed().any(|it| *it == ***parent));
@@ -117,8 +117,7 @@ impl Northbound {
 
     /// Returns `up` of a port, after the pending write.
     fn will_be_up(&self, port: &str) -> bool {
-        let port = self.port_names.get(port).and_then(|it| self.ports.get(it));
-        port.and_then(|it| it.up.or(it.stored_up)) == Some(true)
+        self.named(port).and_then(|it| it.up.or(it.stored_up)) == Some(true)
     }
 
     pub(crate) fn take_virtual_parents(&mut self) -> ParentChanges {
