@@ -4,3 +4,4 @@ pub mod compilation;
 pub(crate) mod directive;
 pub(crate) mod logical_flow;
 pub(crate) mod lowering;
+pub(crate) mod physical;

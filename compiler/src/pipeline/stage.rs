@@ -172,6 +172,11 @@ impl Stage {
         all.find(|stage| *stage > self && (self.is_called() || !stage.is_called()))
     }
 
+    /// Returns the table that `next` continues in. For the last stage, returns its own.
+    pub(crate) fn next_table(self) -> TableId {
+        self.following().unwrap_or(self).table()
+    }
+
     /// Returns the first stage of a pipeline.
     #[must_use]
     pub fn first(kind: DatapathKind, pipeline: Pipeline) -> Option<Stage> {

@@ -18,6 +18,7 @@ use crate::compiler::Compiler;
 use crate::network::node::NodeName;
 use crate::network::unit::draft::physical_flow;
 use crate::output::lowering::resubmit;
+use crate::output::physical::set_flag;
 use crate::pipeline::priority;
 use crate::pipeline::register::{FLAGS, OFPORT, STEP, TAPPED, access};
 use crate::pipeline::table::{self, TableId};
@@ -39,11 +40,7 @@ pub fn of_port(ofport: u16, transport_port: Option<u16>) -> Vec<Flow> {
                 .exact(Field::InPort, ofport)
                 .masked(Field::Reg(FLAGS), 0u8, TAPPED);
         // A copied packet passes the first table again. The mark keeps it from this tap then.
-        let mark = Action::SetField {
-            field: Field::Reg(FLAGS),
-            value: TAPPED.into(),
-            mask: TAPPED.into(),
-        };
+        let mark = set_flag(Field::Reg(FLAGS), TAPPED);
         let received = filter.masked(Field::Reg(OFPORT), ofport, u16::MAX);
         let output = Action::OutputField(Subfield::new(Field::Reg(OFPORT), 0, 16));
         [

@@ -25,6 +25,7 @@ use openflow_rs::{Action, Bucket, Field, Flow, Group, GroupType, Match, PortNo};
 use weft_schema::internal::encryption::Step;
 
 use crate::cells::cell::{self, Reader};
+use crate::output::physical::set_bits;
 use crate::pipeline::{GroupId, TUNNEL_OFPORT, priority, table};
 
 /// OpenFlow port of the guard port on every node.
@@ -114,11 +115,7 @@ fn step(reader: &mut Reader<'_>) -> Step {
 }
 
 fn set_mark(value: u32) -> Action {
-    Action::SetField {
-        field: Field::PktMark,
-        value: value.into(),
-        mask: MARK.into(),
-    }
+    set_bits(Field::PktMark, value, MARK)
 }
 
 const TUNNEL: PortNo = PortNo(TUNNEL_OFPORT as u32);

@@ -16,23 +16,22 @@
 //! A standby that gets a packet from the tunnel passes it on once, and the next node takes or drops
 //! it. So nodes that disagree about the order form no loop.
 
-use std::net::IpAddr;
-
 use openflow_rs::{Action as OfAction, Field, Match};
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Part, Predicate, Symbol, inport, outport};
 
 use crate::cells::cell::{self, Reader};
-use crate::edge::holder::flow::{compile_group, forget_ingress_port, group_id};
+use crate::edge::holder::flow::{compile_group, group_id};
 use crate::network::model::{Link, RouterPort};
 use crate::network::topology::residence::{homes_of_port, senders_of_port, split};
 use crate::network::unit::draft::{
     Draft, clear_registers, datapath_key, datapath_name, physical_flow, port_flow, port_key,
-    set_tunnel, tunnel, tunnel_address,
+    tunnel, tunnel_address,
 };
 use crate::network::unit::tunnel_entry;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::{resubmit, subfield};
+use crate::output::physical::{forget_ingress_port, set_flag, set_tunnel, to_tunnel_address};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{HOLDER, PortKey, priority, register, table};
 
@@ -58,11 +57,7 @@ pub(crate) fn is_held() -> Part {
 /// Returns the action that sets [`is_held`].
 pub(crate) fn hold() -> OfAction {
     let held = subfield(is_held());
-    OfAction::SetField {
-        field: held.field,
-        value: held.mask(),
-        mask: held.mask(),
-    }
+    set_flag(held.field, held.mask())
 }
 
 /// Writes the flows that bring the redirected packets of a router to its holder.
@@ -106,11 +101,10 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
     let mut restart = clear_registers();
     restart.extend([hold(), resubmit(Stage::LrInAdmission.table())]);
     for node in &candidates.nodes {
-        let matches = match tunnel_address(reader, node) {
-            Some(IpAddr::V4(own)) => of_router().exact(Field::TunDst, own.to_bits()),
-            Some(IpAddr::V6(own)) => of_router().exact(Field::TunIpv6Dst, own.to_bits()),
-            None => continue,
+        let Some(own) = tunnel_address(reader, node) else {
+            continue;
         };
+        let matches = to_tunnel_address(of_router(), own);
         let flow = physical_flow(
             table::HOLDER,
             priority::ROUTED_HERE,

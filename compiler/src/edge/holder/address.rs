@@ -23,7 +23,7 @@ use uuid::Uuid;
 use weft_expr::Mac;
 
 use super::claim;
-use super::flow::{Purpose, compile_group, forget_ingress_port};
+use super::flow::{Purpose, compile_group};
 use super::model::{HeldAddress, Outlet};
 use super::row::outlet;
 use crate::cells::cell::{self, Reader};
@@ -36,6 +36,7 @@ use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{resubmit, set_by_stack};
+use crate::output::physical::forget_ingress_port;
 use crate::pipeline::{GroupId, priority, register, table};
 
 impl HeldAddress {

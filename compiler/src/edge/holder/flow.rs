@@ -29,9 +29,10 @@ use uuid::Uuid;
 
 use crate::cells::cell::{self, Reader};
 use crate::network::node::NodeName;
-use crate::network::unit::draft::{Draft, physical_flow, set_tunnel, tunnel_address};
+use crate::network::unit::draft::{Draft, tunnel_address};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::{forget_ingress_port, set_tunnel, to_tunnel_address, tunnel_fields};
 use crate::pipeline::{GroupId, TUNNEL_OFPORT, TableId, priority, register, table};
 use crate::tunnel::vxlan::tunnel_with_purpose;
 
@@ -78,9 +79,7 @@ pub(crate) fn compile_watch(
         return;
     };
     let (here, tunnel) = (Scope::At(user.clone()), tunnel_with_purpose(reader));
-    let mut add = |table, priority, matches, actions| {
-        draft.physical(&here, physical_flow(table, priority, matches, actions));
-    };
+    let mut add = draft.physical_flows(&here);
     if user == gateway {
         return serve(add, address, tunnel);
     }
@@ -97,10 +96,7 @@ pub(crate) fn compile_watch(
 
 /// Adds the flows of a gateway with this tunnel address. `tunnel` sends a packet to another node.
 fn serve(mut add: impl FnMut(TableId, u16, Match, Vec<Action>), own: IpAddr, tunnel: Vec<Action>) {
-    let (source, destination, bits) = match own {
-        IpAddr::V4(own) => (Field::TunSrc, Field::TunDst, u128::from(own.to_bits())),
-        IpAddr::V6(own) => (Field::TunIpv6Src, Field::TunIpv6Dst, own.to_bits()),
-    };
+    let [source, destination] = tunnel_fields(own);
     let mut back = vec![
         Action::copy(source, destination),
         Purpose::Returned.set(),
@@ -110,7 +106,7 @@ fn serve(mut add: impl FnMut(TableId, u16, Match, Vec<Action>), own: IpAddr, tun
     let watched = Purpose::Watch.matches();
     add(table::TUNNEL_IN, priority::NO_DATAPATH, watched, back);
 
-    let is_holder = Match::new().exact(destination, bits);
+    let is_holder = to_tunnel_address(Match::new(), own);
     let deliver = vec![resubmit(table::DELIVER)];
     add(table::HOLDER, priority::HELD_HERE, is_holder, deliver);
     let passed = || Purpose::PassToHolder.matches();
@@ -156,9 +152,4 @@ pub(crate) fn compile_group(
 pub(crate) fn group_id(reader: &mut Reader<'_>, group: Uuid) -> Option<GroupId> {
     let number = reader.read(cell::HolderNumber(group));
     number.copied().map(GroupId::holder)
-}
-
-/// Returns the action that lets a packet leave by the port on which it has arrived.
-pub(crate) fn forget_ingress_port() -> Action {
-    Action::set(Field::InPort, 0xffffu16)
 }

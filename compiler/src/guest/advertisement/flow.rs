@@ -14,7 +14,7 @@ use weft_schema::{Table as _, nb};
 use super::model::{Advertisement, TYPE};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::address::link_local;
-use crate::network::unit::draft::{Draft, NewFlow, Target, datapath_key, port_key};
+use crate::network::unit::draft::{Draft, NewFlow, Target, keys_of};
 use crate::network::unit::responder::to_asker;
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
@@ -51,7 +51,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     if punts.is_empty() {
         return;
     }
-    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
+    let keys = keys_of(reader, port.switch, uuid);
     if let Some((switch, port)) = keys.filter(|_| !periodic.is_empty()) {
         let here = Scope::At(place.node.clone());
         draft.directive(&here, Directive::Advertise(switch, port, periodic));

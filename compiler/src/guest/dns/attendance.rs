@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
-use openflow_rs::{Action, Field, FlowCommand, FlowMod};
+use openflow_rs::{Field, FlowCommand, FlowMod};
 
+use crate::output::physical::set_flag;
 use crate::pipeline::table;
 
 /// See the [module](self).
@@ -29,11 +30,7 @@ impl Attendance {
         let mut command = FlowMod::new(FlowCommand::Add);
         command.hard_timeout = Attendance::LIFETIME;
         command.flow.table = table::ATTENDANCE.get();
-        command.flow.actions = vec![Action::SetField {
-            field: Field::Reg(0),
-            value: Attendance::FLAG.into(),
-            mask: Attendance::FLAG.into(),
-        }];
+        command.flow.actions = vec![set_flag(Field::Reg(0), Attendance::FLAG)];
         command
     }
 

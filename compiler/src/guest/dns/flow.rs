@@ -20,6 +20,7 @@ use crate::network::unit::draft::{Draft, datapath_key, from_port, physical_flow}
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::set_bits;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};
 use crate::punts::packet::kind::{DNS_QUERIES, Kind};
@@ -45,11 +46,7 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     for family in [IP4, IP6] {
         let udp = on_switch().exact(Field::EthType, family);
         let query = udp.exact(Field::IpProto, UDP).exact(Field::UdpDst, PORT);
-        let clear = OfAction::SetField {
-            field: Field::Reg(0),
-            value: 0,
-            mask: Attendance::FLAG.into(),
-        };
+        let clear = set_bits(Field::Reg(0), 0u8, Attendance::FLAG);
         let [look_up, decide] = [table::ATTENDANCE, table::DNS_QUERY].map(resubmit);
         let (stage, actions) = (Stage::LsInDnsLookup.table(), vec![clear, look_up, decide]);
         let flow = physical_flow(stage, priority::ENTRY, query, actions);

@@ -18,15 +18,14 @@ use crate::cells::cell::{self, Reader};
 use crate::network::model::{Place, SwitchPort};
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{
-    Draft, continue_in_egress, datapath_key, physical_flow, port_flow, port_key, set_tunnel,
-    tunnel_address,
+    Draft, continue_in_egress, datapath_key, keys_of, physical_flow, port_flow, tunnel_address,
 };
 use crate::network::unit::location::destined_to;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::{set_tunnel, to_address};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
-use crate::punts::packet::{IP4, IP6};
 use crate::routing::host_route::row::{Reach, reach};
 use crate::tunnel::direct;
 
@@ -69,8 +68,7 @@ fn drop_own_frames(
     (uuid, port): (Uuid, &SwitchPort),
     nodes: [&NodeName; 2],
 ) {
-    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
-    let Some((datapath, key)) = keys else {
+    let Some((datapath, key)) = keys_of(reader, port.switch, uuid) else {
         return;
     };
     let macs = port
@@ -99,8 +97,7 @@ fn switch(
     mac: Mac,
     nodes: [&NodeName; 2],
 ) {
-    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
-    let Some((datapath, key)) = keys else {
+    let Some((datapath, key)) = keys_of(reader, port.switch, uuid) else {
         return;
     };
     let (stage, domain) = (Stage::LsInL2Lkup, Scope::domain(port.switch));
@@ -163,14 +160,7 @@ fn route(
     draft.stand_in(&domain, place, destined_to(ip.into()), forwards.to_vec());
     let [to_source, to_target] = forwards.map(|it| draft.actions(reader, stage, &[it]));
     let matches = Match::new().exact(Field::Metadata, key.get());
-    let matches = match ip {
-        IpAddr::V4(ip) => matches
-            .exact(Field::EthType, IP4)
-            .exact(Field::Ipv4Dst, ip.to_bits()),
-        IpAddr::V6(ip) => matches
-            .exact(Field::EthType, IP6)
-            .exact(Field::Ipv6Dst, ip.to_bits()),
-    };
+    let matches = to_address(matches, ip);
     let mut add = |scope: &Scope, priority, actions| {
         let flow = physical_flow(stage.table(), priority, matches.clone(), actions);
         draft.physical(scope, flow);

@@ -15,9 +15,10 @@ use openflow_rs::{Action as OfAction, Ct, Field, Match, Zone};
 
 use crate::cells::cell::Reader;
 use crate::network::model::Place;
-use crate::network::unit::draft::{Draft, physical_flow, set_tunnel, tunnel_address};
+use crate::network::unit::draft::{Draft, physical_flow, tunnel_address};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::{forget_ingress_port, set_flag, set_tunnel};
 use crate::pipeline::register::{COPIED, FLAGS, INPORT, NATTED, OUTPORT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, PortKey, priority, table};
@@ -50,17 +51,13 @@ pub(crate) fn compile(
     for (key, direction) in [(PortKey::REQUESTS, 0), (PortKey::REPLIES, REPLY)] {
         let copy = OfAction::Clone(vec![
             // A received packet may have come from the tunnel.
-            OfAction::set(Field::InPort, NO_PORT),
+            forget_ingress_port(),
             OfAction::set(Field::Reg(INPORT), port.get()),
             OfAction::set(Field::Reg(OUTPORT), key.get()),
             set_tunnel(address),
             resubmit(table::COPY),
         ]);
-        let mark = OfAction::SetField {
-            field: Field::Reg(FLAGS),
-            value: COPIED.into(),
-            mask: COPIED.into(),
-        };
+        let mark = set_flag(Field::Reg(FLAGS), COPIED);
         let (sent, received) = (Stage::LsInArpRsp, Stage::LsOutCheckPortSec);
         for (stage, register, priority) in [
             (sent, INPORT, priority::COPY_SENT),
@@ -94,5 +91,3 @@ pub(crate) fn compile(
 const ESTABLISHED: u32 = 1 << 5 | 1 << 1;
 /// The bit `rpl` of `ct_state`.
 const REPLY: u32 = 1 << 3;
-/// `OFPP_NONE` in 16 bits.
-const NO_PORT: u16 = 0xffff;

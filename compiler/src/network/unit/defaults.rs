@@ -11,9 +11,11 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 use weft_expr::{Action, Constant, Expr, Pipeline, Predicate, Replacement, Symbol, outport, reply};
 
-use super::draft::{Draft, physical_flow, tunnel};
+use super::draft::{Draft, start, tunnel};
 use super::{echo_reply, packet_length};
 use crate::output::logical_flow::{Datapath, Scope};
+use crate::output::lowering::resubmit;
+use crate::output::physical::set_flag;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, priority, register, table};
 
@@ -256,18 +258,10 @@ fn router_egress(draft: &mut Draft) {
 
 /// Adds the default flows of the tables between the logical pipelines.
 fn physical(draft: &mut Draft, mut deliver: Vec<OfAction>) {
-    let resubmit = |table: crate::pipeline::TableId| OfAction::Resubmit { table: table.get() };
-    let mut add = |table: crate::pipeline::TableId, priority, matches, actions| {
-        let flow = physical_flow(table, priority, matches, actions);
-        draft.physical(&Scope::Everywhere, flow);
-    };
+    let mut add = draft.physical_flows(&Scope::Everywhere);
     let to_port = |key: u16| Match::new().exact(Field::Reg(register::OUTPORT), key);
     // This flag limits a packet from the tunnel to the ports of this node, which prevents loops.
-    let from_outside = || OfAction::SetField {
-        field: Field::Reg(register::FLAGS),
-        value: register::FROM_OUTSIDE.into(),
-        mask: register::FROM_OUTSIDE.into(),
-    };
+    let from_outside = || set_flag(Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
     let lookup = vec![
         from_outside(),
         OfAction::set(Field::Reg(register::OUTPORT), 0u8),
@@ -275,11 +269,7 @@ fn physical(draft: &mut Draft, mut deliver: Vec<OfAction>) {
     ];
     let (arrived, elsewhere) = (table::TUNNEL_IN, to_port(PortKey::ELSEWHERE.get()));
     add(arrived, priority::TUNNEL_LOOK_UP, elsewhere, lookup);
-    let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
-    let locate = egress
-        .map(|stage| resubmit(stage.table()))
-        .into_iter()
-        .collect();
+    let locate = Vec::from_iter(start(DatapathKind::Router, Pipeline::Egress));
     add(arrived, priority::TUNNEL_LOOK_UP, to_port(0), locate);
     let output = vec![from_outside(), resubmit(table::OUTPUT)];
     add(arrived, priority::DEFAULT, Match::new(), output);

@@ -30,6 +30,7 @@ use crate::output::compilation::{CompiledFlow, CompiledGroup};
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Names, Owner, Scope};
 use crate::output::lowering;
+use crate::output::physical::{forget_ingress_port, set_tunnel};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{
     DatapathKey, DatapathKind, ELSEWHERE, FLOOD, GroupId, HOLDER, PortKey, TUNNEL_OFPORT, TableId,
@@ -179,6 +180,16 @@ impl Draft {
     /// Adds a flow of a physical table.
     pub(crate) fn physical(&mut self, scope: &Scope, flow: Flow) {
         self.physical.push((scope.clone(), flow));
+    }
+
+    /// Like [`Draft::flows`], for physical flows (table, priority, match, actions).
+    pub(crate) fn physical_flows<'a>(
+        &'a mut self,
+        scope: &'a Scope,
+    ) -> impl FnMut(TableId, u16, openflow_rs::Match, Vec<OfAction>) + 'a {
+        move |table, priority, matches, actions| {
+            self.physical(scope, physical_flow(table, priority, matches, actions));
+        }
     }
 
     /// Adds a directive for the sessions of these nodes.
@@ -456,14 +467,16 @@ fn far(scope: &Scope, near: &NodeName) -> Option<Scope> {
     }
 }
 
+/// Returns the action that continues in the first stage of a pipeline.
+pub(super) fn start(kind: DatapathKind, pipeline: Pipeline) -> Option<OfAction> {
+    Stage::first(kind, pipeline).map(|stage| lowering::resubmit(stage.table()))
+}
+
 /// Returns actions that enter the router's egress pipeline with no egress port. Its first stage
 /// then finds the port by the destination address.
 pub(crate) fn continue_in_egress() -> Vec<OfAction> {
-    let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
     let mut actions = vec![OfAction::set(Field::Reg(register::OUTPORT), 0u8)];
-    actions.extend(egress.map(|stage| OfAction::Resubmit {
-        table: stage.table().get(),
-    }));
+    actions.extend(start(DatapathKind::Router, Pipeline::Egress));
     actions
 }
 
@@ -478,14 +491,6 @@ fn mark_far(actions: &mut Vec<OfAction>, address: IpAddr) {
         }
     }
     actions.insert(0, set_tunnel(address));
-}
-
-/// Sets the destination of the tunnel.
-pub(crate) fn set_tunnel(address: IpAddr) -> OfAction {
-    match address {
-        IpAddr::V4(address) => OfAction::set(Field::TunDst, address.to_bits()),
-        IpAddr::V6(address) => OfAction::set(Field::TunIpv6Dst, address.to_bits()),
-    }
 }
 
 /// Returns actions that send the packet through the tunnel to the node with this address.
@@ -513,15 +518,11 @@ pub(crate) fn tunnel() -> Vec<OfAction> {
 /// registers and flags, so the packet starts the ingress pipeline like a new one.
 pub(crate) fn cross(datapath: DatapathKey, port: PortKey, kind: DatapathKind) -> Vec<OfAction> {
     let mut actions = clear_registers();
-    let ingress = Stage::first(kind, Pipeline::Ingress);
-    // Open vSwitch never sends a packet out of its `in_port`, but a routed packet may have to leave
-    // there. So clear it.
-    actions.push(OfAction::set(Field::InPort, 0xffffu16));
+    // A routed packet may have to leave by its ingress port.
+    actions.push(forget_ingress_port());
     actions.push(OfAction::set(Field::Metadata, datapath.get()));
     actions.push(OfAction::set(Field::Reg(register::INPORT), port.get()));
-    actions.extend(ingress.map(|stage| OfAction::Resubmit {
-        table: stage.table().get(),
-    }));
+    actions.extend(start(kind, Pipeline::Ingress));
     actions
 }
 
@@ -588,6 +589,15 @@ pub(crate) fn port_key(
     number
         .and_then(|key| u16::try_from(key).ok())
         .and_then(PortKey::port)
+}
+
+/// Returns the keys of a datapath and of its port. `None` if one of the two has no key.
+pub(crate) fn keys_of(
+    reader: &mut Reader<'_>,
+    datapath: uuid::Uuid,
+    port: uuid::Uuid,
+) -> Option<(DatapathKey, PortKey)> {
+    datapath_key(reader, datapath).zip(port_key(reader, datapath, port))
 }
 
 /// Matches the packets that enter a datapath by a port. `None` if one of the two has no key.

@@ -21,16 +21,14 @@
 //! Must not: give copy and original different registers. They would get different recirculation
 //! IDs, and their fragments would not meet.
 
-use std::net::IpAddr;
-
 use openflow_rs::{Action as OfAction, Ct, Field, Match, Nat, Subfield, Zone};
 
-use super::draft::{Draft, physical_flow};
+use super::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit};
+use crate::output::physical::{families, set_bits, set_flag};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
-use crate::punts::packet::{IP4, IP6};
 
 /// The stages that need whole datagrams, in the order in which packets pass them.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,19 +71,17 @@ impl Reassembly {
             ..Ct::default()
         });
         vec![
-            set_bits(FLAGS, self.flag(), self.flag()),
+            set_flag(FLAGS, self.flag()),
             wait(port_zone()),
-            OfAction::Clone(vec![set_bits(Field::PktMark, COPY, COPY), track.clone()]),
-            set_bits(Field::PktMark, 0, COPY),
+            OfAction::Clone(vec![set_flag(Field::PktMark, COPY), track.clone()]),
+            set_bits(Field::PktMark, 0u8, COPY),
             track,
         ]
     }
 
     /// Adds the flows that [`Self::actions`] need. All but one are the same for every stage.
     pub(crate) fn compile(self, draft: &mut Draft, scope: &Scope) {
-        let mut add = |table, priority, matches, actions| {
-            draft.physical(scope, physical_flow(table, priority, matches, actions));
-        };
+        let mut add = draft.physical_flows(scope);
         let of_copy = |matches: Match| matches.masked(Field::PktMark, COPY, COPY);
         let wait = || wait(Zone::Field(Subfield::whole(Field::CtZone)));
         let sort = table::FRAGMENTS;
@@ -94,7 +90,7 @@ impl Reassembly {
             // Connection tracking does not hold invalid fragments, so these skip the procedure.
             let valid = ip.clone().masked(Field::CtState, 0u32, INVALID);
             let fragment = |bits: u8| valid.clone().masked(Field::IpFrag, bits, ANY | LATER);
-            let hold = vec![set_bits(Field::PktMark, 0, COPY), wait()];
+            let hold = vec![set_bits(Field::PktMark, 0u8, COPY), wait()];
             let (first, later) = (fragment(ANY), fragment(ANY | LATER));
             add(sort, priority::HOLD_LATER, of_copy(later.clone()), hold);
             add(sort, priority::ORIGINAL, later, Vec::new());
@@ -117,40 +113,12 @@ impl Reassembly {
     }
 }
 
-/// Returns two matches: all IPv4 packets, and all IPv6 packets.
-pub(crate) fn families() -> [Match; 2] {
-    [IP4, IP6].map(|family| Match::new().exact(Field::EthType, family))
-}
-
-/// Matches packets with this source.
-pub(crate) fn from(address: IpAddr) -> Match {
-    with_address([Field::Ipv4Src, Field::Ipv6Src], address)
-}
-
-/// Matches packets with this destination.
-pub(crate) fn to(address: IpAddr) -> Match {
-    with_address([Field::Ipv4Dst, Field::Ipv6Dst], address)
-}
-
-fn with_address([field4, field6]: [Field; 2], address: IpAddr) -> Match {
-    let [ip4, ip6] = families();
-    match address {
-        IpAddr::V4(address) => ip4.exact(field4, address.to_bits()),
-        IpAddr::V6(address) => ip6.exact(field6, address.to_bits()),
-    }
-}
-
 /// Returns an action that holds a fragment until its datagram is complete.
 fn wait(zone: Zone) -> OfAction {
     OfAction::Ct(Ct {
         zone,
         ..Ct::default()
     })
-}
-
-fn set_bits(field: Field, value: u32, mask: u32) -> OfAction {
-    let (value, mask) = (value.into(), mask.into());
-    OfAction::SetField { field, value, mask }
 }
 
 const FLAGS: Field = Field::Reg(register::FLAGS);

@@ -18,7 +18,7 @@ use openflow_rs::{Action as OfAction, Field, Match};
 use uuid::Uuid;
 use weft_expr::{Action, Symbol};
 
-use super::draft::{Draft, clear_registers, physical_flow};
+use super::draft::{Draft, clear_registers};
 use super::packet_length::{ETHERNET, is_larger};
 use crate::cells::cell::{self, Reader};
 use crate::output::logical_flow::Scope;
@@ -63,9 +63,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) 
             };
             Vec::from_iter(request.action().ok())
         };
-        let mut add = |table, priority, matches, actions| {
-            draft.physical(&domain, physical_flow(table, priority, matches, actions));
-        };
+        let mut add = draft.physical_flows(&domain);
         let marked = Match::new().exact(Field::EthType, family);
         let marked = marked.masked(Field::Reg(ORIGIN), PHYSICAL, PHYSICAL);
         let long = marked

@@ -16,9 +16,7 @@
 use openflow_rs::{Action as OfAction, Bucket, Field, Group, GroupType};
 use uuid::Uuid;
 
-use super::draft::{
-    Draft, datapath_key, datapath_name, port_flow, port_key, set_tunnel, tunnel_address,
-};
+use super::draft::{Draft, datapath_key, datapath_name, port_flow, port_key, tunnel_address};
 use super::{neighbour, tunnel_entry};
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
@@ -26,6 +24,7 @@ use crate::network::model::FloodReach;
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::set_tunnel;
 use crate::pipeline::{DatapathKey, GroupId, PortKey, priority, register, table};
 use crate::tunnel::vxlan;
 
@@ -240,10 +239,7 @@ fn local_buckets(reader: &mut Reader<'_>, switch: Uuid, ports: Vec<Uuid>) -> Vec
     keys.into_iter()
         .map(|key| {
             let to_port = OfAction::set(Field::Reg(register::OUTPORT), key);
-            let output = OfAction::Resubmit {
-                table: table::OUTPUT.get(),
-            };
-            Bucket::new(u32::from(key), vec![to_port, output])
+            Bucket::new(u32::from(key), vec![to_port, resubmit(table::OUTPUT)])
         })
         .collect()
 }

@@ -27,7 +27,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Pipeline, Symbol, inport};
 
 use super::draft::{
-    Draft, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_flow, port_key,
+    Draft, VLAN_MASK, VLAN_PRESENT, keys_of, physical_flow, port_flow, port_key, start,
     tunnel_address, tunnel_to,
 };
 use super::{full_frames, neighbour, port_security, tunnel_entry};
@@ -36,6 +36,8 @@ use crate::network::model::{Link, Localnet, RouterPort};
 use crate::network::node::{NodeName, Ofport};
 use crate::network::topology::residence::{homes_of_port, senders_of_port};
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
+use crate::output::lowering::resubmit;
+use crate::output::physical::{from_inside, set_flag};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
 
@@ -48,8 +50,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let (Some(localnet), false) = (read.localnet, plugs.is_empty()) else {
         return;
     };
-    let keys = datapath_key(reader, read.switch).zip(port_key(reader, read.switch, port));
-    let Some(keys) = keys else {
+    let Some(keys) = keys_of(reader, read.switch, port) else {
         return;
     };
     let passes_tags = reader.is(cell::PassesTags(read.switch));
@@ -112,24 +113,14 @@ fn connect(
 ) {
     let here = Scope::At(node.clone());
     let set_ofport = OfAction::set(Field::Reg(register::OFPORT), ofport.get());
-    let start = |pipeline| {
-        let stage = Stage::first(DatapathKind::Switch, pipeline);
-        stage.map(|stage| OfAction::Resubmit {
-            table: stage.table().get(),
-        })
-    };
     let mut enter = vec![
         OfAction::set(Field::Metadata, datapath.get()),
         OfAction::set(Field::Reg(register::INPORT), port.get()),
         full_frames::mark(),
         set_ofport.clone(),
-        OfAction::SetField {
-            field: Field::Reg(register::FLAGS),
-            value: register::FROM_OUTSIDE.into(),
-            mask: register::FROM_OUTSIDE.into(),
-        },
+        set_flag(Field::Reg(register::FLAGS), register::FROM_OUTSIDE),
     ];
-    enter.extend(start(Pipeline::Ingress));
+    enter.extend(start(DatapathKind::Switch, Pipeline::Ingress));
     let untag = [vec![OfAction::PopVlan], enter.clone()].concat();
     let from = || Match::new().exact(Field::InPort, ofport.get());
     let in_vlan = |vlan: u16| from().masked(Field::VlanTci, VLAN_PRESENT | vlan, VLAN_MASK);
@@ -159,7 +150,7 @@ fn connect(
     );
     draft.physical(&here, from_port(unwanted, port));
     let mut actions = vec![set_ofport];
-    actions.extend(start(Pipeline::Egress));
+    actions.extend(start(DatapathKind::Switch, Pipeline::Egress));
     let leave = port_flow(table::OUTPUT, datapath, port, actions);
     if answers {
         let mut back = from_port(leave.clone(), port);
@@ -217,9 +208,7 @@ pub(super) fn reach(
     let sharers = on(NodeSet::Localnet(localnet));
     let actions = vec![
         OfAction::set(Field::Reg(register::OUTPORT), localnet_key.get()),
-        OfAction::Resubmit {
-            table: table::OUTPUT.get(),
-        },
+        resubmit(table::OUTPUT),
     ];
     let mut through_network = from_inside(port_flow(table::OUTPUT, datapath, port, actions));
     through_network.priority = priority::EGRESS_BY_NETWORK;
@@ -276,12 +265,5 @@ fn all_router_sides(
 
 fn from_port(mut flow: Flow, port: PortKey) -> Flow {
     flow.matches = flow.matches.exact(Field::Reg(register::INPORT), port.get());
-    flow
-}
-
-/// Limits a flow to packets that came neither from the tunnel nor from a physical network.
-fn from_inside(mut flow: Flow) -> Flow {
-    let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
-    flow.matches = flow.matches.masked(flags, 0u32, outside);
     flow
 }

@@ -12,7 +12,7 @@ use openflow_rs::{Action as OfAction, Field, Match};
 use uuid::Uuid;
 use weft_expr::{Action, Symbol, inport};
 
-use super::draft::{Draft, datapath_key, physical_flow, port_flow, port_key};
+use super::draft::{Draft, keys_of, physical_flow, port_flow, port_key};
 use super::{port_security, responder};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::{Link, PortKind, SwitchPort};
@@ -21,6 +21,7 @@ use crate::network::topology::external;
 use crate::network::topology::localport::interface;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::{from_inside, set_flag};
 use crate::pipeline::register::{FLAGS, FROM_OUTSIDE, INPORT, LOOPBACK, OFPORT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, PortKey, TUNNEL_OFPORT, priority, table};
@@ -62,7 +63,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
     let Some(port) = port.filter(|port| port.kind == PortKind::Localport) else {
         return;
     };
-    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
+    let keys = keys_of(reader, port.switch, uuid);
     let (Some(keys), Some(place)) = (keys, interface(reader, &port.name, node)) else {
         return;
     };
@@ -138,11 +139,7 @@ fn connect(
         OfAction::set(Field::Metadata, datapath.get()),
         OfAction::set(Field::Reg(INPORT), port.get()),
         set_ofport,
-        OfAction::SetField {
-            field: Field::Reg(FLAGS),
-            value: FROM_OUTSIDE.into(),
-            mask: FROM_OUTSIDE.into(),
-        },
+        set_flag(Field::Reg(FLAGS), FROM_OUTSIDE),
         // Open vSwitch sends no packet out of its `in_port`.
         OfAction::set(Field::InPort, TUNNEL_OFPORT),
         resubmit(Stage::LsInCheckPortSec.table()),
@@ -151,12 +148,11 @@ fn connect(
     let classify = physical_flow(table::CLASSIFY, priority::INGRESS_PORT, from, enter);
     draft.physical(here, classify);
 
-    let mut leave = port_flow(table::OUTPUT, datapath, port, leave_by(ofport));
+    let leave = port_flow(table::OUTPUT, datapath, port, leave_by(ofport));
     // The switch's own replies, such as those to ARP, keep the flags of the request.
     let (mut back, turned) = (leave.clone(), FROM_OUTSIDE | LOOPBACK);
     back.matches = back.matches.exact(Field::Reg(INPORT), port.get());
     back.matches = back.matches.masked(Field::Reg(FLAGS), turned, turned);
     draft.physical(here, back);
-    leave.matches = leave.matches.masked(Field::Reg(FLAGS), 0u32, FROM_OUTSIDE);
-    draft.physical(here, leave);
+    draft.physical(here, from_inside(leave));
 }

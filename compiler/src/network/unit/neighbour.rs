@@ -22,7 +22,7 @@
 
 mod learning;
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
@@ -30,13 +30,14 @@ use uuid::Uuid;
 use weft_expr::{Mac, Pipeline};
 
 pub(crate) use self::learning::{learn_from_network, learn_from_ports, learn_only_from};
-use super::draft::{Draft, datapath_key, physical_flow, port_key};
+use super::draft::{Draft, datapath_key, keys_of, physical_flow, port_key};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::{Link, RouterPort};
 use crate::network::node::NodeName;
 use crate::network::topology::residence::senders_of_port;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::in_network;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, TableId, priority, register, table};
 use crate::punts::packet::kind::Kind;
@@ -90,7 +91,7 @@ fn towards((router, port): (DatapathKey, PortKey), network: IpNet) -> Match {
         .exact(Field::Metadata, router.get())
         .exact(Field::Reg(register::OUTPORT), port.get())
         .exact(Field::EthType, kind);
-    within(matches, hop, network)
+    in_network(matches, hop, network)
 }
 
 fn to_egress() -> OfAction {
@@ -107,8 +108,9 @@ pub(super) fn assume(
     (mac, ip): (Mac, IpAddr),
 ) {
     let router = router_port.router;
-    let keys = datapath_key(reader, router).zip(port_key(reader, router, port));
-    let Some(keys) = keys else { return };
+    let Some(keys) = keys_of(reader, router, port) else {
+        return;
+    };
     for (scope, _) in asking(reader, port, router_port) {
         let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
         let matches = towards(keys, ip.into());
@@ -131,7 +133,7 @@ pub(crate) fn tell_routers(
     };
     let (kind, hop) = next_hop(ip.into());
     let on_switch = Match::new().exact(Field::Reg(register::NEIGHBOURS_SWITCH), key.get());
-    let matches = within(on_switch.exact(Field::EthType, kind), hop, ip.into());
+    let matches = in_network(on_switch.exact(Field::EthType, kind), hop, ip.into());
     let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
     let flow = physical_flow(table::RESOLVED, priority::OF_OTHER_ROUTER, matches, actions);
     let domain = Scope::domain(switch);
@@ -153,11 +155,9 @@ impl Keys {
         else {
             return None;
         };
-        let mut both =
-            |datapath, port| datapath_key(reader, datapath).zip(port_key(reader, datapath, port));
         Some(Keys {
-            router: both(router_port.router, port)?,
-            switch: both(switch, side)?,
+            router: keys_of(reader, router_port.router, port)?,
+            switch: keys_of(reader, switch, side)?,
         })
     }
 }
@@ -321,12 +321,4 @@ const fn next_hop(network: IpNet) -> (u16, Field) {
         IpNet::V4(_) => (IP4, Field::Reg(0)),
         IpNet::V6(_) => (IP6, Field::XxReg(0)),
     }
-}
-
-fn within(matches: Match, field: Field, network: IpNet) -> Match {
-    let bits = |address| match address {
-        IpAddr::V4(address) => u128::from(std::net::Ipv4Addr::to_bits(address)),
-        IpAddr::V6(address) => Ipv6Addr::to_bits(address),
-    };
-    matches.masked(field, bits(network.network()), bits(network.netmask()))
 }

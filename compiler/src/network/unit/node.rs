@@ -6,14 +6,14 @@
 //!
 //! Must not: add a flow for each pair of node and datapath. The packet carries the datapath's key.
 
-use std::net::IpAddr;
-
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 
 use super::draft::{Draft, physical_flow, tunnel_address};
 use crate::cells::cell::Reader;
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::lowering::resubmit;
+use crate::output::physical::{address_bits, to_tunnel_address, tunnel_fields};
 use crate::pipeline::{OPTION_FIELD, TUNNEL_OFPORT, priority, register, table};
 use crate::tunnel::encryption;
 
@@ -27,20 +27,15 @@ pub(super) fn compile(
     let Some(address) = tunnel_address(reader, node) else {
         return;
     };
-    let to_itself = match address {
-        IpAddr::V4(address) => Match::new().exact(Field::TunDst, address.to_bits()),
-        IpAddr::V6(address) => Match::new().exact(Field::TunIpv6Dst, address.to_bits()),
-    };
+    let to_itself = to_tunnel_address(Match::new(), address);
     let skip = physical_flow(table::COPY, priority::ENTRY, to_itself, Vec::new());
     draft.physical(&Scope::At(node.clone()), skip);
     if !is_accepted {
         return;
     }
     let from_tunnel = Match::new().exact(Field::InPort, TUNNEL_OFPORT);
-    let matches = match address {
-        IpAddr::V4(address) => from_tunnel.exact(Field::TunSrc, address.to_bits()),
-        IpAddr::V6(address) => from_tunnel.exact(Field::TunIpv6Src, address.to_bits()),
-    };
+    let [source, _] = tunnel_fields(address);
+    let matches = from_tunnel.exact(source, address_bits(address));
     let option = Field::TunMetadata(OPTION_FIELD);
     let bits = |field, offset, bits| Subfield::new(field, offset, bits);
     let (inport, outport) = (Field::Reg(register::INPORT), Field::Reg(register::OUTPORT));
@@ -48,9 +43,7 @@ pub(super) fn compile(
         OfAction::copy(bits(Field::TunId, 0, 24), bits(Field::Metadata, 0, 24)),
         OfAction::copy(bits(option, 16, 15), bits(inport, 0, 15)),
         OfAction::copy(bits(option, 0, 16), bits(outport, 0, 16)),
-        OfAction::Resubmit {
-            table: table::TUNNEL_IN.get(),
-        },
+        resubmit(table::TUNNEL_IN),
     ];
     let scope = Scope::all_but(NodeSet::Known, node.clone());
     let accept = physical_flow(table::CLASSIFY, priority::INGRESS_PORT, matches, actions);

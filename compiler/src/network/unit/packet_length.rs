@@ -36,12 +36,12 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Part, Predicate, Symbol, inport, outport, parse_match, reply};
 
 use super::draft::{Draft, physical_flow};
-use super::fragments::families;
 use crate::cells::cell::{self, Reader};
 use crate::network::model::RouterPort;
 use crate::network::topology::router_port_diagnostic;
 use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
 use crate::output::lowering::subfield;
+use crate::output::physical::families;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};
 

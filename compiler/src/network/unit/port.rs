@@ -26,13 +26,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use openflow_rs::{Action as OfAction, Field, Flow, Match, Subfield};
+use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
 use super::draft::{
-    Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_key, datapath_name, from_port,
-    port_flow, port_key,
+    Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_name, from_port, keys_of,
+    physical_flow, port_flow, start,
 };
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
@@ -45,6 +45,7 @@ use crate::network::model::{
 };
 use crate::network::topology::derived_port;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
+use crate::output::physical::forget_ingress_port;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
 use crate::policy::{acl, identity, record};
@@ -171,18 +172,11 @@ impl PortUnit<'_, '_, '_> {
     fn physical(&mut self, port: Uuid) {
         let switch = self.port.switch;
         let sender = identity::row::sent(self.reader, port, switch);
-        let datapath = datapath_key(self.reader, switch);
-        let (Some(datapath), Some(port)) = (datapath, port_key(self.reader, switch, port)) else {
+        let Some((datapath, port)) = keys_of(self.reader, switch, port) else {
             return;
         };
         let ofport = self.place.ofport.get();
         let load_ofport = live_migration::activation::load_ofport(self.place);
-        let start = |pipeline| {
-            let stage = Stage::first(DatapathKind::Switch, pipeline);
-            stage.map(|stage| OfAction::Resubmit {
-                table: stage.table().get(),
-            })
-        };
         let matches = Match::new().exact(Field::InPort, ofport);
         let (priority, matches, mut actions) = match &self.port.nest {
             None => (priority::INGRESS_PORT, matches, Vec::new()),
@@ -190,8 +184,7 @@ impl PortUnit<'_, '_, '_> {
                 let tagged = matches.masked(Field::VlanTci, VLAN_PRESENT | nest.tag, VLAN_MASK);
                 // Clear `in_port`, so that the packet can leave by the same interface to another
                 // nested port or to the parent.
-                let forget = OfAction::set(Field::InPort, NO_PORT);
-                let untag = vec![OfAction::PopVlan, forget];
+                let untag = vec![OfAction::PopVlan, forget_ingress_port()];
                 (priority::NESTED_PORT, tagged, untag)
             }
         };
@@ -202,18 +195,11 @@ impl PortUnit<'_, '_, '_> {
         actions.extend_from_slice(&load_ofport);
         actions.extend(sender.into_iter().flat_map(identity::flow::enter));
         actions.extend(self.is_bridged.then(full_frames::mark));
-        actions.extend(start(Pipeline::Ingress));
-        let table = table::CLASSIFY.get();
-        let classify = Flow {
-            table,
-            priority,
-            cookie: 0,
-            matches,
-            actions,
-        };
+        actions.extend(start(DatapathKind::Switch, Pipeline::Ingress));
+        let classify = physical_flow(table::CLASSIFY, priority, matches, actions);
         self.draft.physical(&self.here, classify);
         let mut actions = load_ofport;
-        actions.extend(start(Pipeline::Egress));
+        actions.extend(start(DatapathKind::Switch, Pipeline::Egress));
         let output = port_flow(table::OUTPUT, datapath, port, actions);
         self.draft.physical(&self.here, output);
         if self.is_bridged && self.place.target.is_none() && !self.place.is_target() {
@@ -244,7 +230,7 @@ impl PortUnit<'_, '_, '_> {
         self.draft.physical(&self.here, back);
         let mut actions = record::flow::count_delivery(self.reader);
         actions.extend([
-            OfAction::set(Field::InPort, NO_PORT),
+            forget_ingress_port(),
             OfAction::PushVlan(0x8100),
             OfAction::set(Field::VlanVid, VLAN_PRESENT | tag),
             OfAction::OutputField(Subfield::new(Field::Reg(register::OFPORT), 0, 16)),
@@ -481,6 +467,3 @@ enum Hops {
     /// All nodes.
     OfAll,
 }
-
-/// `OFPP_NONE` in 16 bits.
-const NO_PORT: u16 = 0xffff;

@@ -15,7 +15,7 @@ use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::{Action, Symbol, inport, outport, reply};
 
-use super::draft::{Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to};
+use super::draft::{Draft, cross, keys_of, port_flow, tunnel_address, tunnel_to};
 use super::gateway::{answer_as, neighbours, networks_at, resolve};
 use super::neighbour;
 use crate::cells::cell::{self, Reader};
@@ -26,6 +26,7 @@ use crate::network::topology::owns_mac;
 use crate::network::topology::residence::{homes_of_port, residence};
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::from_inside;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, PortKey, priority, register, table};
 use crate::routing::{host_route, route};
@@ -140,13 +141,8 @@ fn into(
     let actions = vec![Action::outport(name.clone()), Action::Output];
     let matches = Symbol::EthDst.is(router_port.mac);
     draft.flows(datapath, scope)(Stage::LsInL2Lkup, priority::KNOWN_MAC, matches, actions);
-    let keys = (
-        datapath_key(reader, switch),
-        port_key(reader, switch, side),
-        datapath_key(reader, router_port.router),
-        port_key(reader, router_port.router, port),
-    );
-    if let (Some(switch), Some(side), Some(router), Some(port)) = keys {
+    let keys = keys_of(reader, switch, side).zip(keys_of(reader, router_port.router, port));
+    if let Some(((switch, side), (router, port))) = keys {
         let actions = cross(router, port, DatapathKind::Router);
         let here = port_flow(table::OUTPUT, switch, side, actions);
         let Some(node) = residence(reader, router_port.router) else {
@@ -178,14 +174,6 @@ fn into(
     }
 }
 
-/// Limits a flow to packets that came neither from the tunnel nor from a physical network.
-fn from_inside(mut flow: openflow_rs::Flow) -> openflow_rs::Flow {
-    let from_outside = register::FROM_OUTSIDE.into();
-    flow.matches
-        .insert(Field::Reg(register::FLAGS), 0, from_outside);
-    flow
-}
-
 /// Adds the flow out of the router, into the datapath that it is joined to.
 fn out(
     reader: &mut Reader<'_>,
@@ -195,13 +183,8 @@ fn out(
     scope: &Scope,
 ) {
     let row = router;
-    let keys = (
-        datapath_key(reader, router),
-        port_key(reader, router, port),
-        datapath_key(reader, other),
-        port_key(reader, other, peer),
-    );
-    if let (Some(router), Some(port), Some(other), Some(peer)) = keys {
+    let keys = keys_of(reader, router, port).zip(keys_of(reader, other, peer));
+    if let Some(((router, port), (other, peer))) = keys {
         let actions = cross(other, peer, kind);
         let here = residence(reader, row).map(Scope::At);
         let scope = here.as_ref().unwrap_or(scope);

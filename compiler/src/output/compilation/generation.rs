@@ -15,6 +15,7 @@ use openflow_rs::{Action, Field, Flow, Match};
 use rustc_hash::FxBuildHasher;
 
 use super::CompiledFlow;
+use crate::output::physical::set_flag;
 use crate::pipeline::register::{generation, mode};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};
@@ -42,11 +43,7 @@ impl Generation {
         let number = (self.sum ^ self.sum >> 32) & u64::from(generation::MASK);
         let number = number | u64::from(generation::PRESENT);
         let load = Action::set(Field::Reg(generation::REGISTER), number);
-        let is_current = Action::SetField {
-            field: Field::Reg(0),
-            value: mode::CURRENT.into(),
-            mask: mode::CURRENT.into(),
-        };
+        let is_current = set_flag(Field::Reg(0), mode::CURRENT);
         let current = Match::new().masked(Field::CtMark, number, generation::MASK);
         let flows = [
             (priority::ENTRY, current, vec![is_current, load.clone()]),

@@ -7,7 +7,6 @@
 //! switches, routers and ports. `Names` looks these up. The tables outside the stages are described
 //! in `pipeline/table.rs`.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use openflow_rs::{
@@ -19,6 +18,7 @@ use weft_expr::{Action, Field, NatSide, Part, Pipeline, Replacement};
 use super::field::subfield;
 use super::{LowerError, kind, port_register};
 use crate::output::logical_flow::{Datapath, LogicalFlow, Names};
+use crate::output::physical::{forget_ingress_port, set_bits, set_tunnel};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, PortKey, TUNNEL_OFPORT, TableId, meter, register, table};
 use crate::policy::acl_log::AclLog;
@@ -91,15 +91,12 @@ fn lower_one(
                 true => 0,
                 false => names.port(&flow.datapath, name).ok_or_else(unknown)?.get(),
             };
-            lowered.push(set(port_register(*destination), u128::from(key)));
+            lowered.push(OfAction::set(port_register(*destination), key));
         }
         Action::Move {
             destination,
             source,
-        } => lowered.push(OfAction::Move {
-            source: subfield(*source),
-            destination: subfield(*destination),
-        }),
+        } => lowered.push(OfAction::copy(subfield(*source), subfield(*destination))),
         Action::MovePort {
             destination,
             source,
@@ -194,7 +191,7 @@ fn lower_one(
                 // holds the port's zone already, so only a router has to set it.
                 let zone = names.zone(*datapath, NatSide::Destination);
                 let zone = zone.ok_or(LowerError::NoZone)?;
-                lowered.push(set(OfField::Reg(register::OFPORT), zone.into()));
+                lowered.push(OfAction::set(OfField::Reg(register::OFPORT), zone));
             }
             // With session affinity, the group selects an endpoint only for clients that have none
             // yet.
@@ -226,14 +223,14 @@ fn lower_one(
         Action::Deliver { datapath, port } => {
             let port = deliver(datapath, port, names, lowered)?;
             lowered.extend([
-                set(OfField::Reg(register::OUTPORT), u128::from(port.get())),
+                OfAction::set(OfField::Reg(register::OUTPORT), port.get()),
                 resubmit(table::OUTPUT),
             ]);
         }
         Action::Locate { datapath, port } => {
             let _the_routers_own = deliver(datapath, port, names, lowered)?;
             lowered.extend([
-                set(OfField::Reg(register::OUTPORT), 0),
+                OfAction::set(OfField::Reg(register::OUTPORT), 0u8),
                 resubmit(Stage::LsInLocate.table()),
             ]);
         }
@@ -259,14 +256,6 @@ const fn is_affinity(action: &Action) -> bool {
 /// Returns the action that continues in this table.
 pub(crate) const fn resubmit(table: TableId) -> OfAction {
     OfAction::Resubmit { table: table.get() }
-}
-
-fn set(field: OfField, value: u128) -> OfAction {
-    OfAction::SetField {
-        field,
-        value,
-        mask: field.all_ones(),
-    }
 }
 
 /// Returns the table in which `output` continues. A router's packets go straight to its egress
@@ -306,16 +295,12 @@ fn assign(destination: Part, value: u128, lowered: &mut Vec<OfAction>) {
         return;
     }
     let value = value.checked_shl(bits.offset.into()).unwrap_or(0);
-    lowered.push(OfAction::SetField {
-        field: bits.field,
-        value,
-        mask: bits.mask(),
-    });
+    lowered.push(set_bits(bits.field, value, bits.mask()));
     // Open vSwitch never sends a packet out of its input port. So the input port is cleared if the
     // packet may return there.
     let loopback = 1;
     if destination.field() == Field::Flags && value & loopback != 0 {
-        lowered.push(set(OfField::InPort, NO_PORT));
+        lowered.push(forget_ingress_port());
     }
 }
 
@@ -328,11 +313,7 @@ pub(crate) fn set_by_stack(bits: Subfield, value: u128, lowered: &mut Vec<OfActi
     let scratch = Subfield::new(OfField::Reg(0), 0, bits.bits);
     lowered.extend([
         OfAction::Push(scratch),
-        OfAction::SetField {
-            field: scratch.field,
-            value,
-            mask: scratch.mask(),
-        },
+        set_bits(scratch.field, value, scratch.mask()),
         OfAction::Push(scratch),
         OfAction::Pop(bits),
         OfAction::Pop(scratch),
@@ -399,10 +380,7 @@ fn forward(
         source: Subfield::new(OfField::Metadata, 0, KEY_BITS),
         destination: Subfield::new(OfField::TunId, 0, KEY_BITS),
     });
-    lowered.push(match address {
-        IpAddr::V4(address) => set(OfField::TunDst, u128::from(address.to_bits())),
-        IpAddr::V6(address) => set(OfField::TunIpv6Dst, address.to_bits()),
-    });
+    lowered.push(set_tunnel(address));
     lowered.push(resubmit(table::SENDER));
     lowered.push(OfAction::Output(PortNo::from_u16(TUNNEL_OFPORT)));
     Ok(())
@@ -422,18 +400,16 @@ fn deliver(
     };
     let (datapath, port) = names.delivery(datapath, port).ok_or_else(unknown)?;
     let registers = [OfField::XxReg(0), OfField::XxReg(1), OfField::XReg(4)];
-    lowered.extend(registers.map(|register| set(register, 0)));
+    lowered.extend(registers.map(|register| OfAction::set(register, 0u8)));
     lowered.extend([
-        set(OfField::Reg(register::FLAGS), 0),
-        set(OfField::Reg(register::INPORT), 0),
+        OfAction::set(OfField::Reg(register::FLAGS), 0u8),
+        OfAction::set(OfField::Reg(register::INPORT), 0u8),
         // A routed packet may return to its input port.
-        set(OfField::InPort, NO_PORT),
-        set(OfField::Metadata, u128::from(datapath.get())),
+        forget_ingress_port(),
+        OfAction::set(OfField::Metadata, datapath.get()),
     ]);
     Ok(port)
 }
 
 /// Width of a datapath's key in bits.
 const KEY_BITS: u16 = 24;
-/// `OFPP_NONE` in 16 bits.
-const NO_PORT: u128 = 0xffff;

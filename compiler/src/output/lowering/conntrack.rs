@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use openflow_rs::{Action as OfAction, Ct, Field, Nat, NatDirection, Subfield, Zone};
 use weft_expr::{Backend, NatSide, Part, Symbol};
 
+use crate::output::physical::{set_bits, set_flag};
 use crate::pipeline::{TableId, register};
 
 /// Returns the conntrack zone of the current port. It is the port's OpenFlow number, from a
@@ -36,11 +37,7 @@ pub(crate) fn look_up(table: TableId) -> OfAction {
 /// value is copied into the connection's label.
 pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> Ct {
     let bits = super::field::subfield(Symbol::CtBlocked.whole());
-    let mark = OfAction::SetField {
-        field: bits.field,
-        value: u128::from(is_blocked),
-        mask: bits.mask(),
-    };
+    let mark = set_bits(bits.field, is_blocked, bits.mask());
     let copied = label.map(|label| OfAction::Move {
         source: super::field::subfield(label),
         destination: super::field::subfield(Symbol::CtAclLabel.whole()),
@@ -102,11 +99,7 @@ pub(crate) fn translate(backend: Backend, marks: &[Part], table: TableId) -> OfA
     };
     let set = marks.iter().map(|mark| {
         let bits = super::field::subfield(*mark);
-        OfAction::SetField {
-            field: bits.field,
-            value: bits.mask(),
-            mask: bits.mask(),
-        }
+        set_flag(bits.field, bits.mask())
     });
     OfAction::Ct(Ct {
         commit: true,

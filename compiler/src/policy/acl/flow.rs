@@ -48,9 +48,10 @@ use weft_expr::{Action, Expr, Predicate, Symbol};
 use crate::cells::cell::{self, Reader};
 use crate::network::unit::defaults::shared;
 use crate::network::unit::draft::{Draft, physical_flow};
-use crate::network::unit::fragments::{self, Reassembly};
+use crate::network::unit::fragments::Reassembly;
 use crate::output::compilation::MAX_PARTS;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
+use crate::output::physical::families;
 use crate::pipeline::register::access::{LABEL, is_tracked, is_untracked, needs_tracking};
 use crate::pipeline::register::mode;
 use crate::pipeline::stage::Stage;
@@ -124,7 +125,7 @@ fn reassemble(draft: &mut Draft, scope: &Scope) {
         Reassembly::AclOfReceiver,
     ] {
         whole.compile(draft, scope);
-        for ip in fragments::families() {
+        for ip in families() {
             let pending = Step::Connection.limit(whole.pending(ip));
             let matches = pending.masked(Field::CtState, TRACKED, TRACKED);
             let table = whole.stage().table();

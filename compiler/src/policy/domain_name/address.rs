@@ -14,9 +14,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use openflow_rs::{Action, Field, Flow};
 
 use super::rule::{Clause, SendingPort};
+use crate::output::physical::to_address;
 use crate::pipeline::register;
 use crate::pipeline::stage::Stage;
-use crate::punts::packet::{IP4, IP6};
 
 /// See the [module](self).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,20 +37,12 @@ impl AddressFlow {
     /// Returns the flow.
     #[must_use]
     pub fn flow(&self) -> Flow {
-        let (family, field, bits) = match self.address {
-            IpAddr::V4(it) => (IP4, Field::Ipv4Dst, it.to_bits().into()),
-            IpAddr::V6(it) => (IP6, Field::Ipv6Dst, it.to_bits()),
-        };
         let part = |&Clause { id, n, .. }: &Clause| Action::Conjunction { id, clause: n, n };
         Flow {
             table: Stage::LsInAclAfterLb.table().get(),
             priority: self.priority,
             cookie: TAG | u64::from(self.lifetime),
-            matches: self
-                .port
-                .sent()
-                .exact(Field::EthType, family)
-                .exact(field, bits),
+            matches: to_address(self.port.sent(), self.address),
             actions: self.clauses.iter().map(part).collect(),
         }
     }

@@ -17,7 +17,7 @@
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 
 use crate::network::model::DERIVED_MAC_HIGH;
-use crate::network::unit::draft::{Draft, physical_flow};
+use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{FLAGS, ORIGIN, OUTPORT, OWN_MAC, SENDER};
@@ -27,10 +27,7 @@ use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows by which identities enter and leave tunnels.
 pub(crate) fn compile_common(draft: &mut Draft) {
-    let mut add = |table, priority, matches, actions| {
-        let flow = physical_flow(table, priority, matches, actions);
-        draft.physical(&Scope::Everywhere, flow);
-    };
+    let mut add = draft.physical_flows(&Scope::Everywhere);
     let mac = |offset, bits| Subfield::new(Field::EthSrc, offset, bits);
     let places = [
         (Subfield::new(Field::Reg(ORIGIN), 0, 16), mac(32, 16)),

@@ -19,7 +19,6 @@ use weft_schema::{Table as _, nb};
 
 use super::model::{Rule, Sink};
 use crate::cells::cell::{self, Reader};
-use crate::edge::holder::flow::forget_ingress_port;
 use crate::network::model::Place;
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{
@@ -27,6 +26,7 @@ use crate::network::unit::draft::{
 };
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::forget_ingress_port;
 use crate::pipeline::register::{INPORT, OFPORT, OUTPORT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};

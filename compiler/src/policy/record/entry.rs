@@ -20,6 +20,7 @@ use openflow_rs::{Field, Flow, Match, PacketIn2};
 use super::model::{Pattern, Point, Transport};
 use crate::network::node::Ofport;
 use crate::network::unit::draft::physical_flow;
+use crate::output::physical::{address_bits, families};
 use crate::pipeline::register::{self, FLAGS, OFPORT, ORIGIN, SENDER};
 use crate::pipeline::{priority, table};
 use crate::punts::packet::{Ethernet, IP4, IP6};
@@ -37,8 +38,7 @@ impl Pattern {
     /// Returns the flows whose deletion, if it is not strict, deletes all entries and nothing else.
     #[must_use]
     pub fn all_entries() -> [Flow; 2] {
-        let of = |family| Match::new().exact(Field::EthType, family);
-        [IP4, IP6].map(|it| physical_flow(table::SEEN, priority::DEFAULT, of(it), Vec::new()))
+        families().map(|it| physical_flow(table::SEEN, priority::DEFAULT, it, Vec::new()))
     }
 
     /// Returns the exact pattern of a reported packet. `None` if the report is malformed.
@@ -119,10 +119,11 @@ impl Pattern {
         };
         let [source, destination, virtual_address] = address_fields(self.is_ipv6);
         let protocol = self.protocol.map(|it| it.number(self.is_ipv6).into());
-        exact(source, self.source.map(bits));
-        exact(destination, self.destination.map(bits));
+        exact(source, self.source.map(address_bits));
+        exact(destination, self.destination.map(address_bits));
         exact(Field::IpProto, protocol);
-        exact(virtual_address, self.service.map(|it| bits(it.ip())));
+        let service = self.service.map(|it| address_bits(it.ip()));
+        exact(virtual_address, service);
         if let Some(field) = self.protocol.and_then(Transport::port_field) {
             exact(field, self.port.map(u128::from));
             // Open vSwitch lists a connection's port only together with its protocol.
@@ -236,13 +237,6 @@ fn address(matches: &Match, field: Field, is_ipv6: bool) -> Option<IpAddr> {
         true => Ipv6Addr::from_bits(bits).into(),
         false => Ipv4Addr::from_bits(bits.try_into().ok()?).into(),
     })
-}
-
-fn bits(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => address.to_bits().into(),
-        IpAddr::V6(address) => address.to_bits(),
-    }
 }
 
 /// Returns the destination that the client has named, from the fields of its tracked connection.

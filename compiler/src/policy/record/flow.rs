@@ -19,9 +19,10 @@ use openflow_rs::{Action, Controller, Field, Match, PortNo};
 use super::entry::NEW;
 use super::model::{Point, Transport};
 use crate::cells::cell::{self, Reader};
-use crate::network::unit::draft::{Draft, physical_flow};
+use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::resubmit;
+use crate::output::physical::set_bits;
 use crate::pipeline::register::{FLAGS, OPENS, POINT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{TableId, priority, table};
@@ -34,14 +35,9 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     if reader.is(cell::RecordIsOff) {
         return;
     }
-    everywhere(&mut |table, priority, matches, actions| {
-        let flow = physical_flow(table, priority, matches, actions);
-        draft.physical(&Scope::Everywhere, flow);
-    });
+    everywhere(&mut draft.physical_flows(&Scope::Everywhere));
     let policed = Scope::on(NodeSet::Policed);
-    with_acls(&mut |table, priority, matches, actions| {
-        draft.physical(&policed, physical_flow(table, priority, matches, actions));
-    });
+    with_acls(&mut draft.physical_flows(&policed));
 }
 
 /// Returns the actions that count a packet before it leaves by the port in `reg13`. Empty if the
@@ -176,11 +172,7 @@ fn of(protocol: Transport, is_ipv6: bool) -> Match {
 }
 
 fn set_flags(value: u32, mask: u32) -> Action {
-    Action::SetField {
-        field: Field::Reg(FLAGS),
-        value: value.into(),
-        mask: mask.into(),
-    }
+    set_bits(Field::Reg(FLAGS), value, mask)
 }
 
 /// Bytes of a packet in its report: enough for its headers.

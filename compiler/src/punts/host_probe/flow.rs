@@ -1,7 +1,7 @@
 //! The flows that return the packets of a [host probe](super) to the controller, and the directive
 //! that lets the node's session send it.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use etherparse::IpNumber;
 use openflow_rs::{Field, Match};
@@ -12,9 +12,9 @@ use crate::network::model::{Place, ProbeOptions, SwitchPort};
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
+use crate::output::physical::{from_address, to_address};
 use crate::pipeline::{priority, table};
 use crate::punts::packet::kind::Kind;
-use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows that send a host's answers to the controller: two for each family.
 pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
@@ -41,8 +41,8 @@ pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
         let forwarded = Match::new()
             .exact(Field::IpProto, IpNumber::UDP.0)
             .exact(Field::UdpSrc, PORT);
-        let forwarded = between(forwarded, Some(host), probe.node_ports());
-        let answered = between(Match::new(), None, *source);
+        let forwarded = to_address(from_address(forwarded, host), probe.node_ports());
+        let answered = to_address(Match::new(), *source);
         for (matches, userdata) in [
             (forwarded, short_userdata()),
             (answered, probe.encode().to_vec()),
@@ -57,24 +57,6 @@ pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
             draft.physical(&Scope::At(place.node.clone()), flow);
         }
         draft.directive(&Scope::At(place.node.clone()), Directive::Probe(probe));
-    }
-}
-
-fn between(matches: Match, source: Option<IpAddr>, destination: IpAddr) -> Match {
-    let (kind, from, to) = match destination {
-        IpAddr::V4(_) => (IP4, Field::Ipv4Src, Field::Ipv4Dst),
-        IpAddr::V6(_) => (IP6, Field::Ipv6Src, Field::Ipv6Dst),
-    };
-    let bits = |address| match address {
-        IpAddr::V4(address) => u128::from(Ipv4Addr::to_bits(address)),
-        IpAddr::V6(address) => Ipv6Addr::to_bits(address),
-    };
-    let matches = matches
-        .exact(Field::EthType, kind)
-        .exact(to, bits(destination));
-    match source {
-        Some(source) => matches.exact(from, bits(source)),
-        None => matches,
     }
 }
 

@@ -21,10 +21,10 @@ use super::model::{Ends, watch_name};
 use super::relay::relay;
 use crate::cells::cell::{self, Reader};
 use crate::edge::gateway_port::flow::hold;
-use crate::edge::holder::flow::forget_ingress_port;
 use crate::network::unit::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::forget_ingress_port;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
 

@@ -35,11 +35,11 @@ use super::translation::{Host, is_reply, tag};
 use crate::cells::cell::{self, Engine, Reader};
 use crate::edge::holder::flow::{Purpose, group_id};
 use crate::network::node::NodeName;
-use crate::network::unit::draft::{Draft, datapath_key, datapath_name, physical_flow};
-use crate::network::unit::fragments;
+use crate::network::unit::draft::{Draft, datapath_key, datapath_name};
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
+use crate::output::physical::{from_address, set_flag};
 use crate::pipeline::register::{self, balancing};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, table};
@@ -51,21 +51,19 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
     let name = datapath_name(reader, router);
     draft.own("Logical_Router", router, &name);
     let (scope, tunnel) = (nodes_of(reader, router), tunnel_with_purpose(reader));
-    let mut add = |table, priority, matches, actions| {
-        draft.physical(&scope, physical_flow(table, priority, matches, actions));
-    };
+    let mut add = draft.physical_flows(&scope);
     // Marks load-balanced packets, which are not rerouted. The router cannot use `ct.dnat`, because
     // an ACL that commits a connection clears it.
     let is_balanced = with(Match::new(), balancing::is_balanced(), 1);
     let mark = vec![
-        set_bits(ORIGIN, register::BALANCED.into()),
+        set_flag(ORIGIN, register::BALANCED),
         resubmit(Stage::LsInHairpin.table()),
     ];
     let table = Stage::LsInLbSnat.table();
     add(table, priority::MARK_BALANCED, is_balanced, mark);
     let decided = subfield(is_decided());
     let back = vec![
-        set_bits(decided.field, decided.mask()),
+        set_flag(decided.field, decided.mask()),
         resubmit(Stage::LrInIpRoutingEcmp.table()),
     ];
     let replies = is_reply(Match::new());
@@ -153,12 +151,10 @@ fn send_to_holder(
     let Some(router) = datapath_key(reader, reroute.router) else {
         return;
     };
-    let mut add = |table, priority, matches, actions| {
-        draft.physical(here, physical_flow(table, priority, matches, actions));
-    };
+    let mut add = draft.physical_flows(here);
     // The register `route` has the value `number` if the packet takes this node's default route.
     let (route, number) = own_default_route();
-    let sent = fragments::from(reroute.source).exact(Field::Metadata, router.get());
+    let sent = from_address(Match::new(), reroute.source).exact(Field::Metadata, router.get());
     let sent = with(with(sent, route.whole(), number), is_decided(), 0);
     let sent = sent.masked(ORIGIN, 0u8, register::BALANCED);
     // Without an egress address, only replies match a flow of the next table.
@@ -239,11 +235,6 @@ pub(super) const fn rank(of_policy: u16) -> u16 {
 fn with(matches: Match, part: Part, value: u32) -> Match {
     let bits = subfield(part);
     matches.masked(bits.field, u128::from(value) << bits.offset, bits.mask())
-}
-
-const fn set_bits(field: Field, mask: u128) -> OfAction {
-    let value = mask;
-    OfAction::SetField { field, value, mask }
 }
 
 /// The register with the bit `BALANCED`: the packet went to a virtual address on this node.

@@ -30,19 +30,20 @@ use uuid::Uuid;
 use weft_expr::{Action, Mac, NatSide, outport};
 
 use crate::cells::cell::{self, Reader};
-use crate::edge::holder::flow::{Purpose, forget_ingress_port, group_id};
+use crate::edge::holder::flow::{Purpose, group_id};
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, datapath_key, physical_flow, tunnel_address};
-use crate::network::unit::fragments;
 use crate::network::unit::location::sent_from;
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::{self, resubmit};
+use crate::output::physical::{
+    ethernet_type, forget_ingress_port, from_address, to_address, to_tunnel_address,
+};
 use crate::pipeline::register::OFPORT;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, GroupId, TUNNEL_OFPORT, TableId, priority, table, zone};
 use crate::policy::record::flow::count_delivery;
-use crate::punts::packet::{IP4, IP6};
 use crate::tunnel::vxlan::tunnel_with_purpose;
 
 /// The port of a node's host.
@@ -125,7 +126,7 @@ fn send_out(
     (host, count): (&Host, &[OfAction]),
     (own, tunnel): (IpAddr, &[OfAction]),
 ) {
-    let family = if address.is_ipv4() { IP4 } else { IP6 };
+    let family = ethernet_type(address);
     let rerouted = || Purpose::Egress.matches().exact(Field::EthType, family);
     let tagged = || rerouted().exact(Field::EthDst, tag(address));
     let choose = vec![OfAction::Group(group.get())];
@@ -139,10 +140,7 @@ fn send_out(
     add(table::HOLDER, priority::PASSED_ON, misdirected, pass);
 
     // If the group has chosen this node's own tunnel address, this node is the holder.
-    let held = match own {
-        IpAddr::V4(own) => tagged().exact(Field::TunDst, own.to_bits()),
-        IpAddr::V6(own) => tagged().exact(Field::TunIpv6Dst, own.to_bits()),
-    };
+    let held = to_tunnel_address(tagged(), own);
     // The record needs the pod's address, so it counts the packet before the translation.
     let to_host = OfAction::set(Field::Reg(OFPORT), host.ofport);
     let mut commit = Vec::from_iter((!count.is_empty()).then_some(to_host));
@@ -150,7 +148,7 @@ fn send_out(
     commit.push(track(address, Some(address)));
     add(table::HOLDER, priority::TRANSLATED_HERE, held, commit);
 
-    let translated = fragments::from(address)
+    let translated = from_address(Match::new(), address)
         .exact(Field::Metadata, 0u8)
         .exact(Field::EthDst, tag(address))
         .masked(Field::CtState, TRACKED, TRACKED | INVALID);
@@ -170,7 +168,8 @@ fn restore_replies(
     router: DatapathKey,
 ) {
     let in_router = |matches: Match| matches.exact(Field::Metadata, router.get());
-    let (replies, table) = (in_router(fragments::to(address)), Stage::LrInUnsnat.table());
+    let replies = to_address(in_router(Match::new()), address);
+    let table = Stage::LrInUnsnat.table();
     let look_up = vec![track(address, None)];
     add(table, priority::TO_EGRESS, replies, look_up);
     // Later stages would take the state for that of a load balancer.

@@ -40,10 +40,11 @@ pub(crate) use self::router::{compile_balancer as compile_of_router, compile_rou
 use crate::cells::cell::{self, Reader};
 use crate::network::model::Link;
 use crate::network::unit::draft::{Draft, datapath_name, physical_flow};
-use crate::network::unit::fragments::{self, Reassembly};
+use crate::network::unit::fragments::Reassembly;
 use crate::network::unit::host::out_again;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::track;
+use crate::output::physical::families;
 use crate::pipeline::register::access;
 use crate::pipeline::register::balancing::SET;
 use crate::pipeline::stage::Stage;
@@ -120,7 +121,7 @@ fn track_requests(draft: &mut Draft, scope: &Scope) {
         let flow = physical_flow(table::REQUEST, priority, matches, actions);
         draft.physical(scope, flow);
     };
-    for ip in fragments::families() {
+    for ip in families() {
         add(priority::ENTRY, whole.pending(ip.clone()), whole.actions());
         add(priority::DEFAULT, ip, vec![track(Stage::LsInLb.table())]);
     }

@@ -36,6 +36,7 @@ use weft_expr::Mac;
 use weft_schema::health_check::{Endpoint, Pace, Protocol};
 
 use crate::network::node::Ofport;
+use crate::output::lowering::resubmit;
 use crate::pipeline::{DatapathKey, PortKey, register, table};
 use crate::punts::packet::kind::Kind;
 use crate::punts::packet::userdata::{family, put_address, take, take_address, take_u16};
@@ -210,9 +211,7 @@ impl HealthCheck {
             Action::set(Field::Metadata, self.datapath.get()),
             Action::set(Field::Reg(register::OUTPORT), self.port.get()),
             Action::set(Field::Reg(register::OFPORT), self.ofport.get()),
-            Action::Resubmit {
-                table: table::DELIVER.get(),
-            },
+            resubmit(table::DELIVER),
         ]
     }
 

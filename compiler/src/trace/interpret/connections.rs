@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 use weft_expr::{Backend, Field, NatSide, Packet, Symbol};
 
+use crate::output::physical::address_bits;
+
 /// Tracked connections.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Connections(BTreeSet<Connection>);
@@ -202,10 +204,7 @@ impl Connections {
             return packet;
         };
         let original = headers.sides(&packet);
-        let address = match address {
-            IpAddr::V4(address) => u128::from(address.to_bits()),
-            IpAddr::V6(address) => address.to_bits(),
-        };
+        let address = address_bits(address);
         let instead = |old: Side| (address, port.map_or(old.1, u128::from));
         let (from, to) = original;
         let (translated, state) = match side {

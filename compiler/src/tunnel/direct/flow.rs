@@ -37,9 +37,9 @@ use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::{ETHERNET, is_larger};
 use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
 use crate::output::lowering::{resubmit, subfield};
+use crate::output::physical::{ethernet_type, in_network, ip_fields};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, priority, table};
-use crate::punts::packet::{IP4, IP6};
 
 /// Returns whether a logical flow stands for sending a packet on the direct path. A trace continues
 /// after it as through a tunnel.
@@ -166,21 +166,9 @@ impl NodeUnit<'_> {
     /// only ports of this node.
     fn receive(&mut self, direct: &DirectRouter) {
         for network in &direct.networks {
-            let (fields, value, mask) = match network {
-                IpNet::V4(it) => (
-                    [Field::Ipv4Src, Field::Ipv4Dst],
-                    u128::from(it.network().to_bits()),
-                    u128::from(it.netmask().to_bits()),
-                ),
-                IpNet::V6(it) => (
-                    [Field::Ipv6Src, Field::Ipv6Dst],
-                    it.network().to_bits(),
-                    it.netmask().to_bits(),
-                ),
-            };
             let mut matches = of_family(Match::new().exact(Field::InPort, OFPORT), *network);
-            for field in fields {
-                matches = matches.masked(field, value, mask);
+            for field in ip_fields(network.addr()) {
+                matches = in_network(matches, field, *network);
             }
             let actions = vec![
                 OfAction::set(Field::Metadata, self.key.get()),
@@ -202,8 +190,7 @@ impl NodeUnit<'_> {
         let host_bits = subnet.max_prefix_len() - subnet.prefix_len();
         let subnet = Ipv6Net::new_assert(widen(subnet.network()), 128 - host_bits);
         let logical = NODE.in_prefix(subnet.network(), subnet.prefix_len());
-        let (value, mask) = (subnet.network().to_bits(), subnet.netmask().to_bits());
-        let physical = Match::new().masked(Field::XxReg(0), value, mask);
+        let physical = in_network(Match::new(), Field::XxReg(0), subnet.into());
         let source = OfAction::set(Field::EthSrc, own.to_bits());
         self.send(priority::TO_NEIGHBOUR, (logical, physical), source);
     }
@@ -237,8 +224,7 @@ pub(crate) fn common(one: IpNet, other: IpNet) -> Option<IpNet> {
 }
 
 fn of_family(matches: Match, network: IpNet) -> Match {
-    let is_ipv4 = network.addr().is_ipv4();
-    matches.exact(Field::EthType, if is_ipv4 { IP4 } else { IP6 })
+    matches.exact(Field::EthType, ethernet_type(network.addr()))
 }
 
 /// Returns a tunnel address as the value of [`NODE`].

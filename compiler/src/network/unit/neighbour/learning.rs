@@ -10,7 +10,7 @@ use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Matc
 use uuid::Uuid;
 use weft_expr::Mac;
 
-use super::{networks, next_hop, within};
+use super::{networks, next_hop};
 use crate::cells::cell::{self, Reader};
 use crate::edge::announcement::{ADVERTISEMENT, SOLICITATION, discovery};
 use crate::network::node::NodeName;
@@ -18,6 +18,7 @@ use crate::network::topology::residence::senders_of_port;
 use crate::network::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::in_network;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{Cookie, DatapathKey, PortKey, priority, register, table};
 use crate::punts::packet::kind::Kind;
@@ -205,7 +206,7 @@ fn learn(
             actions.extend(is_reply.then(report));
             add(
                 priority::LEARN,
-                within(matches, fields.0, *network),
+                in_network(matches, fields.0, *network),
                 actions,
             );
         };

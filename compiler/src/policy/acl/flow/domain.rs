@@ -36,6 +36,7 @@ use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::from_address;
 use crate::pipeline::priority;
 use crate::pipeline::register::{BLOCKED, NATTED, mode};
 use crate::pipeline::stage::Stage;
@@ -92,15 +93,7 @@ pub(super) fn compile(
 /// Returns the flows that copy the answers of a server. They match only replies on connections that
 /// the port has opened to the server's virtual address, so no other pod can send one.
 fn copy_answers(port: SendingPort, ofport: Ofport, server: IpAddr) -> [Flow; 2] {
-    let received = port.received();
-    let from_server = match server {
-        IpAddr::V4(it) => received
-            .exact(Field::EthType, IP4)
-            .exact(Field::Ipv4Src, it.to_bits()),
-        IpAddr::V6(it) => received
-            .exact(Field::EthType, IP6)
-            .exact(Field::Ipv6Src, it.to_bits()),
-    };
+    let from_server = from_address(port.received(), server);
     let reply = in_mode(from_server, 0, mode::COPIED)
         .masked(Field::CtState, REPLY, REPLY | INVALID)
         .masked(Field::CtMark, NATTED, NATTED | BLOCKED);

@@ -39,11 +39,12 @@ use crate::network::model::{Place, SwitchPort};
 use crate::network::node::NodeName;
 use crate::network::topology::localport::places;
 use crate::network::topology::residence::node_of;
-use crate::network::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key};
-use crate::network::unit::fragments::{self, Reassembly};
+use crate::network::unit::draft::{Draft, from_port, keys_of, physical_flow, port_key};
+use crate::network::unit::fragments::Reassembly;
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::condition;
+use crate::output::physical::from_address;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL};
 use crate::pipeline::register::mode;
 use crate::pipeline::stage::Stage;
@@ -91,8 +92,7 @@ fn compile_at(
     if !terms.iter().any(|(acl, _)| acl.is_stateful) && !is_balanced() {
         evaluate_invalid(&mut draft.flows(switch, &here), port);
     }
-    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
-    let Some((datapath, key)) = keys else {
+    let Some((datapath, key)) = keys_of(reader, port.switch, uuid) else {
         return;
     };
     let sender = SendingPort::new(datapath, key);
@@ -389,8 +389,7 @@ pub(crate) fn mark_host(
         let whole = Reassembly::Host;
         whole.compile(draft, &here);
         for address in &addresses {
-            let pending = whole.pending(fragments::from(*address));
-            let matches = pending.iter().chain(from_host.iter()).copied().collect();
+            let matches = whole.pending(from_address(from_host.clone(), *address));
             let table = whole.stage().table();
             let flow = physical_flow(table, priority::HOST_FRAGMENT, matches, whole.actions());
             draft.physical(&here, flow);

@@ -43,6 +43,7 @@ use crate::output::lowering::{port_zone, resubmit, subfield, with_free_port};
 use crate::policy::acl::step::{Step, Tier};
 
 use crate::network::unit::draft::{Draft, physical_flow};
+use crate::output::physical::set_bits;
 use crate::pipeline::register::access::LABEL;
 use crate::pipeline::register::{self, BLOCKED, NATTED, generation, mode};
 use crate::pipeline::stage::Stage;
@@ -51,9 +52,7 @@ use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows that all ports of a node share.
 pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
-    let mut add = |table: TableId, priority, matches, actions| {
-        draft.physical(scope, physical_flow(table, priority, matches, actions));
-    };
+    let mut add = draft.physical_flows(scope);
     for (acls, stateful) in [
         (Stage::LsInAclAfterLb, Stage::LsInStateful),
         (Stage::LsOutAcl, Stage::LsOutStateful),
@@ -197,7 +196,7 @@ fn store(
         let label = of_client(&mut headers.endpoint());
         case(headers.rank() + 1, balanced, 0, label);
     }
-    let (own, on) = (stage.table(), stage.following().unwrap_or(stage).table());
+    let (own, on) = (stage.table(), stage.next_table());
     for (rank, matches, is_request, label) in cases {
         let allow = match is_request && stage == Stage::LsInStateful && rank == 0 {
             true => with_free_port(commit(0, &label)),
@@ -228,7 +227,7 @@ pub(super) fn store_label(sent: Match) -> Flow {
         .masked(Field::CtMark, 0u32, NATTED)
         .masked(register.field, LABEL_BIT, LABEL_BIT);
     let stage = Stage::LsInStateful;
-    let on = resubmit(stage.following().unwrap_or(stage).table());
+    let on = resubmit(stage.next_table());
     let actions = vec![
         with_free_port(commit(0, &[OfAction::copy(register, label)])),
         on,
@@ -239,11 +238,7 @@ pub(super) fn store_label(sent: Match) -> Flow {
 /// Returns the action that commits a connection with the current generation. `blocked` is
 /// [`BLOCKED`] or 0, and `label` has the actions that fill `ct_label`.
 fn commit(blocked: u32, label: &[OfAction]) -> Ct {
-    let mark = OfAction::SetField {
-        field: Field::CtMark,
-        value: blocked.into(),
-        mask: BLOCKED.into(),
-    };
+    let mark = set_bits(Field::CtMark, blocked, BLOCKED);
     let current = generation::PARTS.map(|(low, width)| {
         let part = |field| Subfield::new(field, low, width);
         OfAction::copy(part(Field::Reg(generation::REGISTER)), part(Field::CtMark))
@@ -347,11 +342,7 @@ pub(super) fn in_mode(matches: Match, set: u32, clear: u32) -> Match {
 }
 
 pub(super) fn set_mode(set: u32, clear: u32) -> OfAction {
-    OfAction::SetField {
-        field: Field::Reg(0),
-        value: set.into(),
-        mask: (set | clear).into(),
-    }
+    set_bits(Field::Reg(0), set, set | clear)
 }
 
 /// Bits of `ct_state`.

@@ -24,6 +24,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::condition;
+use crate::output::physical::address_bits;
 use crate::pipeline::stage::Stage;
 use crate::policy::acl::model::{AddressSet, Conditions, Recognition};
 use crate::policy::acl::row::family;
@@ -114,10 +115,7 @@ fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<U
 /// Returns the match for one member: the field `symbol` is in the network `address`, and the other
 /// `fields` hold.
 fn matches(symbol: Symbol, address: IpNet, fields: &[(Field, Masked)]) -> Match {
-    let (value, width) = match address {
-        IpNet::V4(address) => (u128::from(address.network().to_bits()), 32u8),
-        IpNet::V6(address) => (address.network().to_bits(), 128),
-    };
+    let (value, width) = (address_bits(address.network()), address.max_prefix_len());
     let host = u32::from(width.saturating_sub(address.prefix_len()));
     let all = Field::mask(symbol.info().field);
     let mask = all & u128::MAX.checked_shl(host).unwrap_or(0);

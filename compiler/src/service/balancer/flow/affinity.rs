@@ -18,7 +18,6 @@
 //!
 //! Must not: require that a switch keeps its learned flows. If they are lost, it selects again.
 
-use std::net::IpAddr;
 use std::num::NonZeroU16;
 
 use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Match};
@@ -28,6 +27,7 @@ use super::buckets;
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::output::physical::{ethernet_type, ip_fields, to_address};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{Cookie, GroupId, priority, register, table};
 use crate::service::balancer::model::{Balancer, Protocol, Vip};
@@ -61,10 +61,10 @@ impl Affinity {
     /// Adds the flow that learns the endpoint of a client.
     pub(super) fn learn(self, draft: &mut Draft, scope: &Scope) {
         let vip = self.vip;
-        let (kind, source, destination) = family(vip);
+        let [source, destination] = ip_fields(vip.address);
         let mut parts = vec![
             LearnPart::same(Field::Reg(register::BALANCER_SET)),
-            LearnPart::exact(Field::EthType, kind),
+            LearnPart::exact(Field::EthType, ethernet_type(vip.address)),
             LearnPart::same(source),
             LearnPart::same(destination),
         ];
@@ -125,15 +125,8 @@ impl Affinity {
     }
 
     fn matches(self) -> Match {
-        let (kind, _, destination) = family(self.vip);
-        let address = match self.vip.address {
-            IpAddr::V4(address) => u128::from(address.to_bits()),
-            IpAddr::V6(address) => address.to_bits(),
-        };
-        let matches = Match::new()
-            .exact(Field::Reg(register::BALANCER_SET), self.set)
-            .exact(Field::EthType, kind)
-            .exact(destination, address);
+        let of_set = Match::new().exact(Field::Reg(register::BALANCER_SET), self.set);
+        let matches = to_address(of_set, self.vip.address);
         match self.vip.port {
             None => matches,
             Some((protocol, number)) => {
@@ -142,14 +135,6 @@ impl Affinity {
                 matches.exact(port, number)
             }
         }
-    }
-}
-
-/// `eth_type`, and the fields of source and destination.
-const fn family(vip: Vip) -> (u16, Field, Field) {
-    match vip.address {
-        IpAddr::V4(_) => (0x0800, Field::Ipv4Src, Field::Ipv4Dst),
-        IpAddr::V6(_) => (0x86dd, Field::Ipv6Src, Field::Ipv6Dst),
     }
 }
 

@@ -29,42 +29,38 @@ use openflow_rs::{
 };
 use weft_expr::Symbol;
 
-use crate::network::unit::draft::{Draft, physical_flow};
+use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{look_up, port_zone, resubmit, subfield, track};
+use crate::output::physical::{set_bits, set_flag};
 use crate::pipeline::register::{self, BLOCKED, ENDED, NATTED, access};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{Cookie, TableId, priority, table};
+use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows for both address families. They are the same for all load balancers.
 pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
-    let mut add = |table: TableId, priority, matches, actions| {
-        draft.physical(scope, physical_flow(table, priority, matches, actions));
-    };
-    for family in [IPV4, IPV6] {
+    let mut add = draft.physical_flows(scope);
+    for family in [IP4, IP6] {
         track_replies(&mut add, family);
         record_ends(&mut add, family);
         check_requests(&mut add, family);
     }
-    let onwards = vec![resubmit(after(Stage::LsOutPreLb))];
+    let onwards = vec![resubmit(Stage::LsOutPreLb.next_table())];
     add(table::KNOWN, priority::DEFAULT, Match::new(), onwards);
 }
 
 /// Sends packets to a port through connection tracking, and deletes an ended connection when a SYN
 /// ACK matches it.
 fn track_replies(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family: u16) {
-    let onwards = after(Stage::LsOutPreLb);
+    let onwards = Stage::LsOutPreLb.next_table();
     let syn_ack = || tcp(family, SYN | ACK, SYN | ACK);
     let mut answer = |priority, matches, actions| add(table::ANSWER, priority, matches, actions);
     answer(priority::DEFAULT, ip(family), vec![track(table::KNOWN)]);
     answer(priority::HANDSHAKE, syn_ack(), vec![look_up(table::KNOWN)]);
     // The first packet of a connection is no reply. If the port has ACLs, a later stage tracks it.
     let is_tracked = subfield(access::is_tracked());
-    let untracked = OfAction::SetField {
-        field: is_tracked.field,
-        value: 0,
-        mask: is_tracked.mask(),
-    };
+    let untracked = set_bits(is_tracked.field, 0u8, is_tracked.mask());
     let first = tcp(family, SYN, SYN | ACK);
     answer(
         priority::HANDSHAKE,
@@ -101,7 +97,7 @@ fn record_ends(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family:
     for (priority, flag) in [(priority::END_BY_FIN, FIN), (priority::END_BY_RST, RST)] {
         let reply = tcp(family, flag, flag).masked(Field::CtState, REPLY, REPLY);
         let ends = reply.masked(Field::CtMark, NATTED, NATTED);
-        let mark = mark_ended(ENDED, Some(after(Stage::LsOutPreLb)));
+        let mark = mark_ended(ENDED, Some(Stage::LsOutPreLb.next_table()));
         add(table::KNOWN, priority, ends, vec![mark]);
     }
     // The usual end skips the stages with ACLs, which saves a pass through the datapath. ACLs would
@@ -120,7 +116,7 @@ fn record_ends(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family:
 
 /// Adds the flows of `ls_in_lb` for late packets, reopened and reset connections, and ICMP errors.
 fn check_requests(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family: u16) {
-    let (table, onwards) = (Stage::LsInLb.table(), after(Stage::LsInLb));
+    let (table, onwards) = (Stage::LsInLb.table(), Stage::LsInLb.next_table());
     // ACLs may have tracked packets to other addresses too.
     let balanced = |matches: Match, state| {
         let matches = matches.masked(REG0, IS_BALANCED, IS_BALANCED);
@@ -130,11 +126,7 @@ fn check_requests(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), fami
     let late = new.masked(REG0, IS_LATE, IS_LATE);
     add(table, priority::LATE_PACKET, late, Vec::new());
     let unchecked = balanced(tcp(family, 0, SYN), NEW).masked(REG0, 0u32, IS_CHECKED);
-    let checked = OfAction::SetField {
-        field: REG0,
-        value: IS_CHECKED.into(),
-        mask: IS_CHECKED.into(),
-    };
+    let checked = set_flag(REG0, IS_CHECKED);
     let check = vec![checked, resubmit(table::AFFINITY), resubmit(table)];
     add(table, priority::BY_STATE, unchecked, check);
     // If a client reopens an ended connection, the kernel may reuse the entry, so the mark is
@@ -150,10 +142,6 @@ fn check_requests(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), fami
     add(table, priority::BY_STATE, error, vec![translate]);
 }
 
-fn after(stage: Stage) -> TableId {
-    stage.following().unwrap_or(stage).table()
-}
-
 fn ip(family: u16) -> Match {
     Match::new().exact(Field::EthType, family)
 }
@@ -167,11 +155,7 @@ fn tcp(family: u16, flags: u16, mask: u16) -> Match {
 /// Records in `ct_mark` whether a connection has ended, and continues in table `then`. Without
 /// `then`, the next action follows, and the state of the connection is no longer known.
 fn mark_ended(ended: u32, then: Option<TableId>) -> OfAction {
-    let mark = OfAction::SetField {
-        field: Field::CtMark,
-        value: ended.into(),
-        mask: ENDED.into(),
-    };
+    let mark = set_bits(Field::CtMark, ended, ENDED);
     OfAction::Ct(Ct {
         commit: true,
         zone: port_zone(),
@@ -196,7 +180,7 @@ fn translate_error(then: TableId) -> OfAction {
 /// Learns a flow that matches late packets of the ended connection, for 10 s.
 fn learn_late_packets(family: u16) -> OfAction {
     let [source, destination] = match family {
-        IPV4 => [
+        IP4 => [
             (Field::Ipv4Src, Field::CtNwSrc),
             (Field::Ipv4Dst, Field::CtNwDst),
         ],
@@ -247,9 +231,6 @@ const REG0: Field = Field::Reg(0);
 const IS_BALANCED: u32 = 1;
 const IS_CHECKED: u32 = 1 << 1;
 const IS_LATE: u32 = 1 << 2;
-/// `eth_type`.
-const IPV4: u16 = 0x0800;
-const IPV6: u16 = 0x86dd;
 /// IP protocol.
 const TCP: u8 = 6;
 /// Bits of `tcp_flags`.

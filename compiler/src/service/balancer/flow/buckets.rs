@@ -35,6 +35,7 @@ use crate::cells::key_table::{KeyTable, first_choice};
 use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{resubmit, translate};
+use crate::output::physical::{address_bits, ip_fields};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{GroupId, register, table};
 use crate::service::balancer::model::{Balancer, BalancerGroups, Protocol, Vip};
@@ -164,10 +165,7 @@ pub(super) const fn marks(balancer: &Balancer) -> &'static [Part] {
 
 /// Returns the fields to hash: `wanted`, or if that is empty, those that distinguish connections.
 fn selection(vip: Vip, wanted: &[HashField]) -> Vec<Field> {
-    let (source, destination) = match vip.address.is_ipv4() {
-        true => (Field::Ipv4Src, Field::Ipv4Dst),
-        false => (Field::Ipv6Src, Field::Ipv6Dst),
-    };
+    let [source, destination] = ip_fields(vip.address);
     let ports = [
         (Protocol::Tcp, [Field::TcpSrc, Field::TcpDst]),
         (Protocol::Udp, [Field::UdpSrc, Field::UdpDst]),
@@ -267,7 +265,7 @@ fn share_out(endpoints: &[Backend], parts: usize) -> Vec<Vec<Backend>> {
 
 /// Sends the connection to an endpoint, and continues after the stage.
 pub(super) fn to_endpoint(endpoint: Backend, marks: &[Part], stage: Stage) -> OfAction {
-    translate(endpoint, marks, stage.following().unwrap_or(stage).table())
+    translate(endpoint, marks, stage.next_table())
 }
 
 /// Returns a bucket for each endpoint. With affinity, `numbers` has the number of each endpoint.
@@ -311,10 +309,7 @@ pub(super) fn ids(endpoints: &[Backend]) -> Vec<u32> {
 
 /// The UUID from which an endpoint's number is derived.
 fn name(endpoint: Backend) -> Uuid {
-    let address = match endpoint.address {
-        std::net::IpAddr::V4(address) => u128::from(address.to_bits()),
-        std::net::IpAddr::V6(address) => address.to_bits(),
-    };
+    let address = address_bits(endpoint.address);
     let port = u128::from(endpoint.port.unwrap_or(0));
     Uuid::from_u128(address ^ (port << 80))
 }

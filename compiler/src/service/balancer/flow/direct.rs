@@ -17,10 +17,10 @@ use openflow_rs::{Ct, Field, Match};
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit, subfield, with_free_port};
+use crate::output::physical::ethernet_type;
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::SET;
 use crate::pipeline::stage::Stage;
-use crate::punts::packet::{IP4, IP6};
 use crate::service::balancer::model::{Protocol, VirtualAddress};
 
 /// Adds the flows for the endpoints of a virtual address, if it has a UDP port.
@@ -28,11 +28,7 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope, address: &VirtualAddress
     let Some((Protocol::Udp, own)) = address.vip.port else {
         return;
     };
-    let family = if address.vip.address.is_ipv4() {
-        IP4
-    } else {
-        IP6
-    };
+    let family = ethernet_type(address.vip.address);
     let onwards = || resubmit(Stage::LsInQos.table());
     let mut add = |priority, matches, actions| {
         let table = Stage::LsInPoliced.table();
