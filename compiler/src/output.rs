@@ -2,6 +2,7 @@
 
 pub mod compilation;
 pub(crate) mod directive;
+pub(crate) mod expression;
 pub(crate) mod logical_flow;
 pub(crate) mod lowering;
 pub(crate) mod physical;

@@ -32,8 +32,8 @@ use crate::network::topology::residence::{homes_of_port, split};
 use crate::network::unit::draft::{
     Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to,
 };
-use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::{announce, neighbour, tunnel_entry};
+use crate::output::expression::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, priority, register, table};
@@ -125,7 +125,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
     let (gateway, hold) = (&router_port.name, || is_held().set(1u8));
     let mut add = draft.flows(Datapath::router(nat.router), &here);
     let stage = Stage::LrInAdmission;
-    let to_address = Symbol::EthDst.is(*mac) & destined_to(nat.external.into());
+    let to_address = Symbol::EthDst.is(*mac) & destined_to(nat.external);
     let matches = inport(gateway.clone()) & is_held().is(0) & to_address;
     add(
         stage,

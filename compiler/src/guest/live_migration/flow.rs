@@ -20,7 +20,7 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{
     Draft, continue_in_egress, datapath_key, keys_of, physical_flow, port_flow, tunnel_address,
 };
-use crate::network::unit::location::destined_to;
+use crate::output::expression::destined_to;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::resubmit;
 use crate::output::physical::{set_tunnel, to_address};
@@ -157,7 +157,7 @@ fn route(
     let forwards = nodes.map(|node| Action::forward(node.shared()));
     let datapath = Datapath::router(router);
     let place = (datapath, stage, priority::MIGRATING_IP);
-    draft.stand_in(&domain, place, destined_to(ip.into()), forwards.to_vec());
+    draft.stand_in(&domain, place, destined_to(ip), forwards.to_vec());
     let [to_source, to_target] = forwards.map(|it| draft.actions(reader, stage, &[it]));
     let matches = Match::new().exact(Field::Metadata, key.get());
     let matches = to_address(matches, ip);

@@ -13,7 +13,7 @@
 //! A *location prefix* has only addresses of one node (`location.rs`). A *derived* port has a MAC
 //! that follows from its IP address (`derived.rs`).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -21,7 +21,6 @@ use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Mac, NatSide, Pipeline, Symbol, inport, outport, reply};
 
 use super::draft::{Draft, datapath_name};
-use super::location::destined_to;
 use super::neighbour;
 use super::{announce, derived};
 use crate::cells::cell::{self, Claim, Reader};
@@ -29,6 +28,7 @@ use crate::network::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement}
 use crate::network::node::NodeName;
 use crate::network::topology::residence::{homes_of_port, zone_of};
 use crate::network::topology::router_port::address_in;
+use crate::output::expression::{destined_to, source_field};
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
@@ -170,16 +170,8 @@ pub(super) fn own_errors(
     (network, own): (IpNet, IpAddr),
     scope: &Scope,
 ) {
-    let (open, fill) = match own {
-        IpAddr::V4(own) => (
-            Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED),
-            Symbol::Ip4Src.set(own),
-        ),
-        IpAddr::V6(own) => (
-            Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED),
-            Symbol::Ip6Src.set(own),
-        ),
-    };
+    let source = source_field(own);
+    let (open, fill) = (source.is(0), source.set(own));
     let stage = Stage::LrOutLocate;
     let again = stage.enter();
     let matches = outport(port) & open & destined_to(network);
@@ -227,7 +219,7 @@ pub(crate) fn local(
 ) {
     let translates = home.is_none() && zone_of(reader, router, NatSide::Source).is_some();
     let matches = match (translates, own) {
-        (false, _) => destined_to(own.into()),
+        (false, _) => destined_to(own),
         // A router with NAT takes only pings here. Other packets may belong to a NAT rule or a load
         // balancer on the same address.
         (true, IpAddr::V4(own)) => reply::ping4(own),
@@ -256,7 +248,7 @@ pub(crate) fn local(
         // UDP that reaches routing with this destination matched no translation, so reject it. TCP
         // is not rejected, because the reset for a late segment would end its translated
         // connection.
-        let unclaimed = destined_to(own.into()) & weft_expr::Predicate::Udp;
+        let unclaimed = destined_to(own) & weft_expr::Predicate::Udp;
         add(
             Stage::LrInIpRouting,
             priority::UNTRANSLATED,

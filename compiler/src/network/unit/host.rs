@@ -33,9 +33,9 @@ use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, inport, outport};
 use weft_schema::{internal::OFFERED_TTL, service};
 
 use super::draft::Draft;
-use super::location::{destined_to, sent_from};
 use super::packet_length::check_or_skip;
 use crate::network::model::RouterPort;
+use crate::output::expression::{ct_nat, destined_to, family_of, sent_from};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
@@ -50,20 +50,16 @@ pub(super) fn replace_source(
     here: &Scope,
 ) {
     let mut add = draft.flows(datapath, here);
-    let family = family(own);
+    let family = family_of(own);
     let from_host = || inport(port.clone());
     add(
         Stage::LsInLbSnat,
         priority::HOST_KEEPS_SOURCE,
-        from_host() & sent_from(own.into()),
+        from_host() & sent_from(own),
         vec![Action::next()],
     );
     let is_translated = Symbol::CtDnat.is(1) & Symbol::CtSkipSnat.is(0);
-    let to_own = Action::CtNat {
-        side: NatSide::Source,
-        address: Some(own),
-        ports: Some(PORTS),
-    };
+    let to_own = ct_nat(NatSide::Source, Some(own), Some(PORTS));
     add(
         Stage::LsInLbSnat,
         priority::HOST_SNAT,
@@ -73,7 +69,7 @@ pub(super) fn replace_source(
     add(
         Stage::LsOutUnsnat,
         priority::HOST_UNSNAT,
-        outport(port.clone()) & destined_to(own.into()),
+        outport(port.clone()) & destined_to(own),
         vec![restore_source()],
     );
     add(
@@ -104,8 +100,8 @@ pub(crate) fn send_back(
         IpAddr::V4(_) => IpAddr::V4(ipv4),
         IpAddr::V6(_) => IpAddr::V6(ipv6),
     };
-    let family = family(masquerade);
-    let answers = inport(router_port.name.clone()) & destined_to(masquerade.into());
+    let family = family_of(masquerade);
+    let answers = inport(router_port.name.clone()) & destined_to(masquerade);
     let restore = vec![restore_source()];
     add(Stage::LrInUnsnat, priority::UNSNAT, answers, restore);
     let stage = Stage::LrInIpRoutingEcmp;
@@ -113,18 +109,14 @@ pub(crate) fn send_back(
         let actions = way.iter().cloned().chain([last]).collect();
         add(stage, priority, returning.clone() & which, actions);
     };
-    let to_masquerade = Action::CtNat {
-        side: NatSide::Source,
-        address: Some(masquerade),
-        ports: None,
-    };
+    let to_masquerade = ct_nat(NatSide::Source, Some(masquerade), None);
     let is_translated = || Symbol::CtDnat.is(1) | Symbol::CtSnat.is(1);
-    let of_host = is_translated() & sent_from(host.into());
+    let of_host = is_translated() & sent_from(host);
     for pool in pools
         .iter()
         .filter(|it| it.addr().is_ipv4() == host.is_ipv4())
     {
-        let unused = sent_from(host.into()) & destined_to(*pool);
+        let unused = sent_from(host) & destined_to(*pool);
         back(priority::UNUSED_ADDRESS, unused, to_masquerade.clone());
         // Packets to the address of a Service are tracked, also those to another port.
         let in_transit = !Expr::from(Predicate::CtTrk) & destined_to(*pool);
@@ -154,20 +146,9 @@ pub(crate) fn out_again() -> [Action; 5] {
     ]
 }
 
-const fn family(address: IpAddr) -> Predicate {
-    match address {
-        IpAddr::V4(_) => Predicate::Ip4,
-        IpAddr::V6(_) => Predicate::Ip6,
-    }
-}
-
 /// Returns the action that reverts the source translation for a reply.
 pub(crate) const fn restore_source() -> Action {
-    Action::CtNat {
-        side: NatSide::Source,
-        address: None,
-        ports: None,
-    }
+    ct_nat(NatSide::Source, None, None)
 }
 
 /// Source ports for translated connections. They are below the range that the host uses for its own

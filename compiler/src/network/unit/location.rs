@@ -4,13 +4,13 @@
 //! The sender's node routes a matching packet straight into the tunnel, with the router's key and
 //! no egress port. The receiving node finds the port in the router's egress pipeline.
 
-use ipnet::IpNet;
 use uuid::Uuid;
-use weft_expr::{Action, Expr, Predicate, Symbol};
+use weft_expr::Action;
 
 use super::draft::{Draft, NewFlow, Target};
 use crate::cells::cell::{self, Reader};
 use crate::network::node::NodeName;
+use crate::output::expression::destined_to;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
@@ -38,26 +38,5 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
             },
             Target::ForwardTo(node.clone()),
         );
-    }
-}
-
-/// Matches packets to a network.
-pub(crate) fn destined_to(network: IpNet) -> Expr {
-    within(network, Symbol::Ip4Dst, Symbol::Ip6Dst)
-}
-
-/// Matches packets from a network.
-pub(crate) fn sent_from(network: IpNet) -> Expr {
-    within(network, Symbol::Ip4Src, Symbol::Ip6Src)
-}
-
-/// Matches packets in which the field of the network's family is in the network.
-fn within(network: IpNet, ipv4: Symbol, ipv6: Symbol) -> Expr {
-    let (address, length) = (network.addr(), network.prefix_len());
-    match (network, length) {
-        (IpNet::V4(_), 0) => Predicate::Ip4.into(),
-        (IpNet::V6(_), 0) => Predicate::Ip6.into(),
-        (IpNet::V4(_), _) => ipv4.in_prefix(address, length),
-        (IpNet::V6(_), _) => ipv6.in_prefix(address, length),
     }
 }

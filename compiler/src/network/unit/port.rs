@@ -44,6 +44,7 @@ use crate::network::model::{
     Derived, Place, PlainRouter, PortKind, RouterPort, SubnetPlacement, SwitchPort,
 };
 use crate::network::topology::derived_port;
+use crate::output::expression::destined_to;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::physical::forget_ingress_port;
 use crate::pipeline::stage::Stage;
@@ -426,10 +427,6 @@ impl PortUnit<'_, '_, '_> {
     /// Adds the flow that delivers a routed packet which a location prefix has brought to this
     /// node. It goes from the router straight to the switch's egress pipeline.
     fn locate(&mut self, routed: &PlainRouter, mac: Mac, ip: IpAddr) {
-        let destination = match ip {
-            IpAddr::V4(ip) => Symbol::Ip4Dst.is(ip),
-            IpAddr::V6(ip) => Symbol::Ip6Dst.is(ip),
-        };
         let switch: Arc<str> = datapath_name(self.reader, self.port.switch);
         let actions = vec![
             Action::DecrementTtl,
@@ -438,7 +435,7 @@ impl PortUnit<'_, '_, '_> {
             Action::deliver(switch, self.port.name.clone()),
         ];
         let datapath = Datapath::router(routed.router);
-        let matches = outport("") & destination;
+        let matches = outport("") & destined_to(ip);
         let mut add = self.draft.flows(datapath, &self.here);
         add(Stage::LrOutLocate, priority::LOCATE_PORT, matches, actions);
     }

@@ -47,7 +47,7 @@ pub(crate) fn answer(
 }
 
 /// Returns the match for requests about a host's address, and the actions that reply.
-pub(super) fn exchange((mac, ip): (Mac, IpAddr)) -> (Expr, Vec<Action>) {
+pub(crate) fn exchange((mac, ip): (Mac, IpAddr)) -> (Expr, Vec<Action>) {
     let stage = Stage::LsInArpRsp;
     match ip {
         IpAddr::V4(ip) => (reply::arp_request(ip), reply::arp_answer(mac, ip)),

@@ -8,7 +8,7 @@
 //! A *domain* is a set of connected switches and routers. It is *plain* if the destination address
 //! alone determines a packet's node (`topology/domain.rs`).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 use openflow_rs::{Action as OfAction, Field};
@@ -24,6 +24,7 @@ use crate::network::model::address::link_local;
 use crate::network::model::{Link, RouterPort};
 use crate::network::topology::owns_mac;
 use crate::network::topology::residence::{homes_of_port, residence};
+use crate::output::expression::source_field;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::output::physical::from_inside;
@@ -198,30 +199,16 @@ fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPo
     let connected = reader.read(cell::Connected(port)).cloned();
     let Some(networks) = connected else { return };
     let stage = Stage::LrOutLocate;
-    let again = stage.enter();
     let gateways = router_port.gateways.iter().copied();
     let mut addresses = gateways.chain(networks.iter().map(IpNet::addr));
-    let first4 = addresses.clone().find_map(|own| match own {
-        IpAddr::V4(own) => Some(own),
-        IpAddr::V6(_) => None,
-    });
-    let first6 = addresses.find_map(|own| match own {
-        IpAddr::V4(_) => None,
-        IpAddr::V6(own) => Some(own),
-    });
-    let fill4 = first4.map(|own| {
-        let open = Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED);
-        (open, Symbol::Ip4Src.set(own))
-    });
-    let fill6 = first6.map(|own| {
-        let open = Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED);
-        (open, Symbol::Ip6Src.set(own))
-    });
-    for (open, fill) in fill4.into_iter().chain(fill6) {
-        let router = Datapath::router(router_port.router);
-        let matches = outport(router_port.name.clone()) & open;
-        let (actions, domain) = (vec![fill, again.clone()], Scope::domain(router_port.router));
-        let mut add = draft.flows(router, &domain);
+    let first4 = addresses.clone().find(IpAddr::is_ipv4);
+    let first6 = addresses.find(IpAddr::is_ipv6);
+    let domain = Scope::domain(router_port.router);
+    let mut add = draft.flows(Datapath::router(router_port.router), &domain);
+    for own in first4.into_iter().chain(first6) {
+        let source = source_field(own);
+        let matches = outport(router_port.name.clone()) & source.is(0);
+        let actions = vec![source.set(own), stage.enter()];
         add(stage, priority::ERROR_SOURCE_OTHER, matches, actions);
     }
 }

@@ -25,7 +25,7 @@ use crate::cells::cell::Reader;
 use crate::network::model::{Link, RouterPort};
 use crate::network::unit::draft::{Draft, datapath_name};
 use crate::network::unit::gateway;
-use crate::network::unit::location::destined_to;
+use crate::output::expression::destined_to;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::stage::Stage;
 use crate::routing::route::flow::{Rank, route_priority, towards_destination};

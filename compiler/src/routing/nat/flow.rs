@@ -41,8 +41,10 @@ use crate::network::topology::residence::{homes, homes_of_port};
 use crate::network::topology::{self, NamedSets};
 use crate::network::unit::announce::{self, Translated};
 use crate::network::unit::draft::Draft;
-use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::{gateway, neighbour};
+use crate::output::expression::{
+    ct_commit, ct_nat, destination_field, destined_to, sent_from, source_field,
+};
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::{is_answer, is_stateless};
@@ -167,7 +169,7 @@ fn rival(
 /// port go there anyway.
 fn redirect_for(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, is_floating: bool) {
     let mut add = |reason, matches| redirect(reader, draft, nat.router, (reason, matches));
-    add(Reason::ToTranslated, destined_to(nat.external.into()));
+    add(Reason::ToTranslated, destined_to(nat.external));
     if nat.of_sources && nat.condition.is_none() && nat.others == Others::All {
         add(Reason::NoReply, destined_to(nat.logical));
     }
@@ -198,12 +200,7 @@ fn translate(
     others: &[IpNet],
     condition: Option<(Expr, u16)>,
 ) {
-    let track = |side, address, ports| Action::CtNat {
-        side,
-        address,
-        ports,
-    };
-    let outside = || destined_to(IpNet::from(nat.external));
+    let outside = || destined_to(nat.external);
     // Adds a flow for packets to the outside address. Those that do not come from the gateway port
     // are hairpin packets, and are marked for SNAT. Otherwise the reply would bypass the router.
     let mut inwards = |stage, priority: u16, matches: Expr, action: Vec<Action>| {
@@ -245,15 +242,14 @@ fn translate(
             .min(LAST_CONDITIONAL),
     };
     if nat.of_sources && !nat.is_stateless {
-        let back = vec![track(NatSide::Source, None, None)];
+        let back = vec![ct_nat(NatSide::Source, None, None)];
         inwards(Stage::LrInUnsnat, priority::UNSNAT, outside(), back);
     }
     if nat.of_destinations {
         let (inside, mark) = (nat.logical.addr(), is_stateless().set(1u8));
-        let actions = match (nat.is_stateless, inside) {
-            (false, _) => vec![track(NatSide::Destination, Some(inside), nat.inside_ports)],
-            (true, IpAddr::V4(inside)) => vec![Symbol::Ip4Dst.set(inside), mark, Action::next()],
-            (true, IpAddr::V6(inside)) => vec![Symbol::Ip6Dst.set(inside), mark, Action::next()],
+        let actions = match nat.is_stateless {
+            false => vec![ct_nat(NatSide::Destination, Some(inside), nat.inside_ports)],
+            true => vec![destination_field(inside).set(inside), mark, Action::next()],
         };
         let matches = limited(outside(), sent_from);
         inwards(Stage::LrInDnat, ranked(priority::DNAT), matches, actions);
@@ -274,10 +270,9 @@ fn translate(
             None => sent_from(nat.logical),
             Some(it) => sent_from(nat.logical) & (outport(it.name.clone()) | it.hairpins.clone()),
         };
-        let actions = match (nat.is_stateless, nat.external) {
-            (false, _) => vec![track(NatSide::Source, Some(nat.external), nat.ports)],
-            (true, IpAddr::V4(outside)) => vec![Symbol::Ip4Src.set(outside), Action::next()],
-            (true, IpAddr::V6(outside)) => vec![Symbol::Ip6Src.set(outside), Action::next()],
+        let actions = match nat.is_stateless {
+            false => vec![ct_nat(NatSide::Source, Some(nat.external), nat.ports)],
+            true => vec![source_field(nat.external).set(nat.external), Action::next()],
         };
         let leaves = match nat.is_stateless {
             true => leaves,
@@ -306,11 +301,7 @@ fn keep_incoming(
     if let Some(gateway) = gateway {
         matches = inport(gateway.clone()) & matches;
     }
-    let keep = Action::CtCommit {
-        is_blocked: false,
-        label: None,
-    };
-    let actions = vec![keep, Action::next()];
+    let actions = vec![ct_commit(), Action::next()];
     add(Stage::LrOutSnat, priority::KEEP_INCOMING, matches, actions);
 }
 
@@ -321,11 +312,7 @@ pub(crate) fn answer_back(
     priority: u16,
     matches: &Expr,
 ) {
-    let back = Action::CtNat {
-        side: NatSide::Destination,
-        address: None,
-        ports: None,
-    };
+    let back = ct_nat(NatSide::Destination, None, None);
     let stage = Stage::LrOutUndnat;
     add(stage, priority, matches.clone(), vec![back.clone()]);
     let answers = matches.clone() & Symbol::CtRpl.is(1);

@@ -38,8 +38,8 @@ use crate::network::model::RouterPort;
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, port_key};
 use crate::network::unit::host;
-use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::check_or_skip;
+use crate::output::expression::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::register::ROUTE_TABLE;
@@ -189,7 +189,7 @@ fn compile_for_one_node(
         add(
             Stage::LrInIpRoutingEcmp,
             priority::ERROR_TO_HOST,
-            returning.clone() & sent_from(unspecified.into()),
+            returning.clone() & sent_from(unspecified),
             actions.clone(),
         );
     }

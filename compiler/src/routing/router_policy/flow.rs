@@ -36,7 +36,7 @@ use crate::cells::cell::{self, Engine, Reader};
 use crate::edge::holder::flow::{Purpose, group_id};
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, datapath_key, datapath_name};
-use crate::network::unit::location::{destined_to, sent_from};
+use crate::output::expression::{ct_commit, destined_to, sent_from, source_field};
 use crate::output::logical_flow::{Datapath, LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::output::physical::{from_address, set_flag};
@@ -89,7 +89,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, port: Uui
         track_incoming(draft, &here, &host, reroute.source);
         send_to_holder(reader, draft, (&here, &host), reroute);
         let (is_reply, is_balanced) = (Symbol::CtState.bit(3), Symbol::CtState.bit(7));
-        let sent = undecided() & sent_from(reroute.source.into()) & is_balanced.is(0);
+        let sent = undecided() & sent_from(reroute.source) & is_balanced.is(0);
         let (replies, matches) = (sent.clone() & is_reply.is(1), sent & is_reply.is(0));
         let actions = through_first_candidate(reader, reroute);
         let place = (
@@ -127,15 +127,11 @@ fn track_incoming(draft: &mut Draft, here: &Scope, host: &Host, address: IpAddr)
     let forwarded = inport(Arc::clone(&host.name)) & Symbol::OriginHost.is(0);
     // These packets skip the stages of load balancing.
     let past = Stage::LsInPoliced;
-    let commit = Action::CtCommit {
-        is_blocked: false,
-        label: None,
-    };
     draft.flows(host.datapath(), here)(
         Stage::LsInPreLb,
         priority::TO_REROUTED,
-        forwarded & destined_to(address.into()),
-        vec![commit, past.enter()],
+        forwarded & destined_to(address),
+        vec![ct_commit(), past.enter()],
     );
 }
 
@@ -195,10 +191,7 @@ fn through_first_candidate(reader: &mut Reader<'_>, reroute: &Reroute) -> Option
 }
 
 fn set_source(address: IpAddr) -> Action {
-    match address {
-        IpAddr::V4(address) => Symbol::Ip4Src.set(address),
-        IpAddr::V6(address) => Symbol::Ip6Src.set(address),
-    }
+    source_field(address).set(address)
 }
 
 /// Matches the packets that the policies of egress addresses apply to: those that take the default

@@ -33,8 +33,8 @@ use crate::cells::cell::{self, Reader};
 use crate::edge::holder::flow::{Purpose, group_id};
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, datapath_key, physical_flow, tunnel_address};
-use crate::network::unit::location::sent_from;
 use crate::output::directive::Directive;
+use crate::output::expression::sent_from;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::{self, resubmit};
 use crate::output::physical::{
@@ -98,7 +98,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         draft.directive(&here, Directive::Translate(zone, address));
         // `send_out` bypasses the egress pipeline of the host's port. This *stand-in*, a logical
         // flow for listings and traces only, makes a trace bypass it too.
-        let leaving = outport(Arc::clone(&host.name)) & sent_from(address.into());
+        let leaving = outport(Arc::clone(&host.name)) & sent_from(address);
         let place = (host.datapath(), Stage::LsOutUnsnat, priority::FROM_EGRESS);
         draft.stand_in(&here, place, leaving, vec![Action::Output]);
     }

@@ -42,11 +42,12 @@ use crate::network::model::Link;
 use crate::network::unit::draft::{Draft, datapath_name, physical_flow};
 use crate::network::unit::fragments::Reassembly;
 use crate::network::unit::host::out_again;
+use crate::output::expression::{destination_field, destined_to, source_field};
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::track;
 use crate::output::physical::families;
 use crate::pipeline::register::access;
-use crate::pipeline::register::balancing::SET;
+use crate::pipeline::register::balancing::{HAIRPIN4, HAIRPIN6, SET};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, priority, table};
 use crate::service::balancer::model::{Protocol, Vip};
@@ -90,7 +91,8 @@ pub(crate) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
     let mut add = draft.flows(EVERY_SWITCH, &scope);
     // A packet to a hairpin address is an endpoint's reply to itself.
     for address in reader.members(cell::HairpinsOf(set)) {
-        let (stage, reply) = (Stage::LsInPreStateful, SET.is(number) & to(address));
+        let stage = Stage::LsInPreStateful;
+        let reply = SET.is(number) & destined_to(address);
         add(stage, priority::TO_HAIRPIN, reply, turn_back(address));
     }
     let mut pass = |stage, priority, matches| add(stage, priority, matches, vec![Action::next()]);
@@ -182,29 +184,19 @@ fn reject() -> Action {
 
 /// Returns the actions that send a packet for `address` to its own source instead.
 fn turn_back(address: IpAddr) -> Vec<Action> {
-    let mut actions = vec![match address {
-        IpAddr::V4(_) => Symbol::Ip4Dst.copy_from(Symbol::Ip4Src),
-        IpAddr::V6(_) => Symbol::Ip6Dst.copy_from(Symbol::Ip6Src),
-    }];
+    let mut actions = vec![destination_field(address).copy_from(source_field(address))];
     actions.extend(out_again());
     actions
 }
 
-/// Matches packets to an address.
-fn to(address: IpAddr) -> Expr {
-    match address {
-        IpAddr::V4(address) => Symbol::Ip4Dst.is(address),
-        IpAddr::V6(address) => Symbol::Ip6Dst.is(address),
-    }
-}
-
 /// Matches packets to a virtual address, and to its port if it has one.
 fn to_vip(vip: Vip) -> Expr {
+    let to_address = destined_to(vip.address);
     match vip.port {
-        Some((Protocol::Tcp, port)) => to(vip.address) & Symbol::TcpDst.is(port),
-        Some((Protocol::Udp, port)) => to(vip.address) & Symbol::UdpDst.is(port),
-        Some((Protocol::Sctp, port)) => to(vip.address) & Symbol::SctpDst.is(port),
-        None => to(vip.address),
+        Some((Protocol::Tcp, port)) => to_address & Symbol::TcpDst.is(port),
+        Some((Protocol::Udp, port)) => to_address & Symbol::UdpDst.is(port),
+        Some((Protocol::Sctp, port)) => to_address & Symbol::SctpDst.is(port),
+        None => to_address,
     }
 }
 
@@ -213,6 +205,14 @@ const fn priority_of(vip: Vip) -> u16 {
     match vip.port {
         Some(_) => priority::VIP_PORT,
         None => priority::VIP_ADDRESS,
+    }
+}
+
+/// Returns the register for a hairpin address of the same family as `address`.
+const fn hairpin_register(address: IpAddr) -> Symbol {
+    match address {
+        IpAddr::V4(_) => HAIRPIN4,
+        IpAddr::V6(_) => HAIRPIN6,
     }
 }
 

@@ -13,15 +13,16 @@ use std::net::IpAddr;
 
 use openflow_rs::{Action as OfAction, Field, Match};
 use uuid::Uuid;
-use weft_expr::{inport, reply};
+use weft_expr::inport;
 use weft_schema::health_check::{CheckedEndpoint, Pace, Protocol};
 
 use super::{HealthCheck, MAC, SOURCE_PORTS, SOURCE_PORTS_MASK};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::{Place, SwitchPort};
 use crate::network::unit::draft::{
-    Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
+    Draft, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
+use crate::network::unit::responder;
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::stage::Stage;
@@ -159,21 +160,9 @@ fn resolve_source(
     if !reader.is_empty(cell::AddressClaims(port.switch, source)) {
         return;
     }
-    let stage = Stage::LsInArpRsp;
-    let (request, answer) = match source {
-        IpAddr::V4(source) => (reply::arp_request(source), reply::arp_answer(MAC, source)),
-        IpAddr::V6(source) => {
-            let (pipeline, number) = (stage.pipeline(), stage.number());
-            let turn = reply::nd_turn(MAC, reply::ND_HOST, pipeline, number);
-            (reply::nd_solicitation(source), turn)
-        }
-    };
-    draft.add(NewFlow {
-        datapath: Datapath::switch(port.switch),
-        stage,
-        priority: priority::ANSWER,
-        matches: inport(port.name.clone()) & request,
-        actions: answer,
-        scope: &Scope::At(place.node.clone()),
-    });
+    let (request, answer) = responder::exchange((MAC, source));
+    let matches = inport(port.name.clone()) & request;
+    let here = Scope::At(place.node.clone());
+    let mut add = draft.flows(Datapath::switch(port.switch), &here);
+    add(Stage::LsInArpRsp, priority::ANSWER, matches, answer);
 }

@@ -33,8 +33,8 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{
     Draft, datapath_key, datapath_name, physical_flow, tunnel_address,
 };
-use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::{ETHERNET, is_larger};
+use crate::output::expression::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, LogicalFlow, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::output::physical::{ethernet_type, in_network, ip_fields};
@@ -94,7 +94,7 @@ pub(crate) fn exclude(
     let direct = reader.read(cell::DirectRouter);
     if direct.is_some_and(|it| it.router == router) {
         let mtu = reader.read(cell::TunnelMtu).copied();
-        let matches = is_decided().is(0) & destined_to(address.into());
+        let matches = is_decided().is(0) & destined_to(address);
         let mut add = draft.flows(Datapath::router(router), scope);
         add(STAGE, priority::NOT_DIRECT, matches, take_tunnel(mtu));
     }

@@ -24,7 +24,7 @@ use weft_expr::{Action, Expr, Predicate, Symbol, inport, outport};
 
 use super::{AddFlow, begin, to};
 use crate::network::model::SwitchPort;
-use crate::network::unit::location::{destined_to, sent_from};
+use crate::output::expression::{ct_commit, destined_to, sent_from};
 use crate::pipeline::priority;
 use crate::pipeline::register::{balancing, mode};
 use crate::pipeline::stage::Stage;
@@ -65,7 +65,7 @@ pub(super) fn compile_port(
     let from = || inport(Arc::clone(&port.name));
     let begin = || begin(modes | mode::HAIRPIN);
     for (_, ip) in port.ips() {
-        let to_itself = sent_from(ip.into()) & destined_to(ip.into());
+        let to_itself = sent_from(ip) & destined_to(ip);
         let is_new = balancing::is_balanced().is(1) & is_hairpin(0);
         let actions = [vec![Action::turn_back()], begin(), to(Stage::LsOutAcl)].concat();
         let (stage, matches) = (Stage::LsInHairpin, from() & is_new & to_itself);
@@ -92,11 +92,7 @@ pub(super) fn commit_returned(add: &mut impl AddFlow, port: &SwitchPort) {
     // The search for replies has tracked all packets but a SYN.
     let is_syn = Symbol::TcpFlags.bit(1).is(1) & Symbol::TcpFlags.bit(4).is(0);
     let is_first = is_syn | Symbol::CtNew.is(1) & Predicate::Ip;
-    let commit = Action::CtCommit {
-        is_blocked: false,
-        label: None,
-    };
-    let actions = [vec![commit], to(Stage::LsOutQos)].concat();
+    let actions = vec![ct_commit(), Stage::LsOutQos.enter()];
     add(
         Stage::LsOutPoliced,
         priority::HAIRPIN_COMMIT,

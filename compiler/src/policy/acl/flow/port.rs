@@ -41,7 +41,7 @@ use crate::network::topology::localport::places;
 use crate::network::topology::residence::node_of;
 use crate::network::unit::draft::{Draft, from_port, keys_of, physical_flow, port_key};
 use crate::network::unit::fragments::Reassembly;
-use crate::network::unit::location::{destined_to, sent_from};
+use crate::output::expression::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::lowering::condition;
 use crate::output::physical::from_address;
@@ -222,7 +222,7 @@ fn enter(
         steps().any(|step| matches!(step, Step::Tier(it) if it.is_of_administrators()));
     let [admin, baseline] = [Tier::ADMIN, Tier::BASELINE].map(Step::Tier);
     for host in hosts.iter().copied() {
-        let to_host = || from() & destined_to(host.into());
+        let to_host = || from() & destined_to(host);
         if !is_host_policed {
             add(sending, priority::EXEMPT, to_host(), to(Stage::LsInQos));
             continue;
@@ -243,7 +243,7 @@ fn enter(
         // service mesh, whose addresses are not exempt as destinations.
         let tracked = match is_host_policed {
             true => Expr::True,
-            false => Expr::any(MESH_PROBES.map(|it| sent_from(it.into()))),
+            false => Expr::any(MESH_PROBES.map(sent_from)),
         };
         let of_host = to_it() & Symbol::OriginHost.is(1) & tracked;
         let track = [begin(modes), vec![Action::next()]].concat();
@@ -404,7 +404,7 @@ pub(crate) fn mark_host(
         add(Stage::LsInPreAcl, priority::HOST_FORWARDED, forwarded, past);
     }
     for address in addresses.into_iter().chain(MESH_PROBES) {
-        let from = inport(Arc::clone(&host.name)) & sent_from(address.into());
+        let from = inport(Arc::clone(&host.name)) & sent_from(address);
         let mut actions = vec![Symbol::OriginHost.set(1)];
         actions.extend(to(Stage::LsInPreLb));
         add(Stage::LsInPreAcl, priority::HOST_OWN, from, actions);

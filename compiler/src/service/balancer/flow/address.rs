@@ -33,14 +33,14 @@ use weft_expr::{Action, Backend, Expr, Symbol};
 
 use super::affinity::Affinity;
 use super::buckets::{self, Choice};
-use super::sources;
-use super::{EVERY_SWITCH, nodes_of, owns, priority_of, reject, set_number, to, to_vip, turn_back};
+use super::{EVERY_SWITCH, nodes_of, owns, priority_of, reject, set_number, to_vip, turn_back};
+use super::{hairpin_register, sources};
 use crate::cells::cell::{self, Reader};
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, NewFlow, Target};
-use crate::network::unit::location::destined_to;
+use crate::output::expression::destined_to;
 use crate::output::logical_flow::Scope;
-use crate::pipeline::register::balancing::{HAIRPIN4, HAIRPIN6, SET, is_balanced, is_shared};
+use crate::pipeline::register::balancing::{SET, is_balanced, is_shared};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{GroupId, priority};
 use crate::service::balancer::model::{
@@ -102,10 +102,7 @@ fn compile_network_row(reader: &mut Reader<'_>, draft: &mut Draft, row: &Balance
 
 /// Returns the actions that send a packet to a virtual address through connection tracking.
 fn track(hairpin: IpAddr) -> Vec<Action> {
-    let register = match hairpin {
-        IpAddr::V4(_) => HAIRPIN4,
-        IpAddr::V6(_) => HAIRPIN6,
-    };
+    let register = hairpin_register(hairpin);
     vec![is_balanced().set(1), register.set(hairpin), Action::CtLb]
 }
 
@@ -142,7 +139,7 @@ impl AddressUnit<'_> {
         });
         for (set, number) in &self.sets {
             if !covering.is_some_and(|row| row.sets.contains(set)) {
-                let (scope, matches) = (nodes_of(&[*set]), SET.is(*number) & to(address));
+                let (scope, matches) = (nodes_of(&[*set]), SET.is(*number) & destined_to(address));
                 let stage = Stage::LsInPreStateful;
                 draft.flows(EVERY_SWITCH, &scope)(stage, priority::TO_VIP, matches, track(hairpin));
             }
@@ -334,7 +331,7 @@ impl AddressUnit<'_> {
             // reply.
             let request = SET.is(*number) & to_vip(vip);
             add(stage, priority::VIP_INVALID, request, vec![Action::Drop]);
-            let reply = SET.is(*number) & to(vip.address) & from_served.clone();
+            let reply = SET.is(*number) & destined_to(vip.address) & from_served.clone();
             let back = turn_back(vip.address);
             add(stage, priority::VIP_HAIRPIN, reply, back);
         }

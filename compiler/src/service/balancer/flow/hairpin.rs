@@ -22,25 +22,22 @@ use uuid::Uuid;
 use weft_expr::{Action, NatSide, Symbol, inport};
 use weft_schema::keys;
 
-use super::{EVERY_SWITCH, nodes_of, set_number, to};
+use super::{EVERY_SWITCH, hairpin_register, nodes_of, set_number};
 use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::Draft;
 use crate::network::unit::host::{PORTS, out_again, restore_source};
-use crate::network::unit::location::sent_from;
+use crate::output::expression::{ct_nat, destined_to, sent_from, source_field};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
-use crate::pipeline::register::balancing::{self, HAIRPIN4, HAIRPIN6, SET};
+use crate::pipeline::register::balancing::{self, SET};
 use crate::pipeline::stage::Stage;
 use crate::service::balancer::model::Balancer;
 
 /// Adds the flow for hairpins to one address of a port. They leave by the same port, with the
 /// hairpin address as source.
 pub(crate) fn of_address(draft: &mut Draft, datapath: Datapath, ip: IpAddr, here: &Scope) {
-    let (source, register) = match ip {
-        IpAddr::V4(_) => (Symbol::Ip4Src, HAIRPIN4),
-        IpAddr::V6(_) => (Symbol::Ip6Src, HAIRPIN6),
-    };
-    let matches = balancing::is_balanced().is(1) & source.is(ip) & to(ip);
+    let (source, register) = (source_field(ip), hairpin_register(ip));
+    let matches = balancing::is_balanced().is(1) & source.is(ip) & destined_to(ip);
     let mut actions = vec![source.copy_from(register)];
     actions.extend(out_again());
     draft.flows(datapath, here)(Stage::LsInHairpin, priority::HAIRPIN, matches, actions);
@@ -101,28 +98,19 @@ fn from_other_address(
     let mut add = |stage, priority, matches, actions| {
         flows(stage, priority, of_port.clone() & matches, actions);
     };
-    let request = || balancing::is_balanced().is(1) & to(endpoint);
-    let (stage, plain) = (Stage::LsInLbSnat, request() & sent_from(endpoint.into()));
+    let request = || balancing::is_balanced().is(1) & destined_to(endpoint);
+    let (stage, plain) = (Stage::LsInLbSnat, request() & sent_from(endpoint));
     add(stage, priority::HAIRPIN_PLAIN, plain, vec![Action::next()]);
-    let register = if hairpin.is_ipv4() {
-        HAIRPIN4
-    } else {
-        HAIRPIN6
-    };
+    let register = hairpin_register(hairpin);
     // With these source ports, no reply looks like that of an untracked hairpin.
-    let (side, address, ports) = (NatSide::Source, Some(hairpin), Some(PORTS));
-    let translate = vec![Action::CtNat {
-        side,
-        address,
-        ports,
-    }];
+    let translate = vec![ct_nat(NatSide::Source, Some(hairpin), Some(PORTS))];
     add(
         stage,
         priority::HAIRPIN,
         request() & register.is(hairpin),
         translate,
     );
-    let translated = request() & sent_from(hairpin.into());
+    let translated = request() & sent_from(hairpin);
     add(
         Stage::LsInHairpin,
         priority::HAIRPIN,
@@ -132,9 +120,9 @@ fn from_other_address(
 
     let may_be_reply = Symbol::Reg0.bit(13);
     let restore = vec![SET.set(number), may_be_reply.set(1), restore_source()];
-    let back = sent_from(endpoint.into()) & to(hairpin);
+    let back = sent_from(endpoint) & destined_to(hairpin);
     add(Stage::LsInPreLb, priority::HAIRPIN_RESTORE, back, restore);
-    let reply = may_be_reply.is(1) & Symbol::CtRpl.is(1) & sent_from(endpoint.into());
+    let reply = may_be_reply.is(1) & Symbol::CtRpl.is(1) & sent_from(endpoint);
     add(
         Stage::LsInPreStateful,
         priority::HAIRPIN_RESTORED,

@@ -24,7 +24,7 @@ use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, outport};
 use weft_schema::nb;
 
 use super::affinity::Affinity;
-use super::{buckets, owns, priority_of, reject, report, set_number, sources, to, to_vip};
+use super::{buckets, owns, priority_of, reject, report, set_number, sources, to_vip};
 use crate::cells::cell::{self, ConnectedNetwork, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::edge::gateway_port::flow::{Reason, redirect};
@@ -33,7 +33,7 @@ use crate::network::topology::residence::{homes, zone_of};
 use crate::network::unit::announce::{self, Translated};
 use crate::network::unit::draft::{Draft, NewFlow, Target, datapath_key, physical_flow};
 use crate::network::unit::fragments::Reassembly;
-use crate::network::unit::location::sent_from;
+use crate::output::expression::{ct_nat, destined_to, family_of, sent_from};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::output::physical::to_address;
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
@@ -69,7 +69,8 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
         compile_home(draft, (router, &Scope::At(node)), forced.as_deref());
     }
     for (_, address) in forced.unwrap_or_default() {
-        redirect(reader, draft, router, (Reason::ToTranslated, to(address)));
+        let requests = (Reason::ToTranslated, destined_to(address));
+        redirect(reader, draft, router, requests);
     }
 }
 
@@ -81,14 +82,7 @@ fn compile_home(
 ) {
     Reassembly::RouterBalancer.compile(draft, scope);
     let mut add = draft.flows(Datapath::router(router), scope);
-    let translate = |side, address| {
-        let ports = None;
-        vec![Action::CtNat {
-            side,
-            address,
-            ports,
-        }]
-    };
+    let translate = |side, address| vec![ct_nat(side, address, None)];
     nat::flow::answer_back(&mut add, priority::BALANCED_REPLY, &Predicate::Ip.into());
     let Some(forced) = forced else { return };
     let stays = vec![Action::next()];
@@ -110,19 +104,15 @@ fn compile_home(
         vec![keeps_source().set(1u8), again],
     );
     for (through, address) in forced.iter().cloned() {
-        let family = match address {
-            IpAddr::V4(_) => Predicate::Ip4,
-            IpAddr::V6(_) => Predicate::Ip6,
-        };
-        let balanced = is_routed_balanced().is(1) & family;
+        let balanced = is_routed_balanced().is(1) & family_of(address);
         let matches = match through {
             Expr::True => balanced,
             through => through & balanced,
         };
         let new = translate(NatSide::Source, Some(address));
         add(Stage::LrOutSnat, priority::FORCED_SOURCE, matches, new);
-        let answer = translate(NatSide::Source, None);
-        add(Stage::LrInUnsnat, priority::UNSNAT, to(address), answer);
+        let (replies, restore) = (destined_to(address), translate(NatSide::Source, None));
+        add(Stage::LrInUnsnat, priority::UNSNAT, replies, restore);
     }
 }
 
@@ -191,9 +181,10 @@ pub(crate) fn compile_balancer(
         if !homes.is_empty() {
             let vip = address.vip.address;
             announce::translated(reader, draft, (router, vip), Translated::Balancer);
-            redirect(reader, draft, router, (Reason::ToTranslated, to(vip)));
+            let requests = (Reason::ToTranslated, destined_to(vip));
+            redirect(reader, draft, router, requests);
             for endpoint in address.endpoints.iter() {
-                let replies = (Reason::FromEndpoint, sent_from(endpoint.address.into()));
+                let replies = (Reason::FromEndpoint, sent_from(endpoint.address));
                 redirect(reader, draft, router, replies);
             }
         }
@@ -241,16 +232,12 @@ fn balance(
 ) {
     let (vip, endpoints) = (address.vip, &address.endpoints);
     let datapath = Datapath::router(*router);
-    let track = Action::CtNat {
-        side: NatSide::Destination,
-        address: None,
-        ports: None,
-    };
+    let track = ct_nat(NatSide::Destination, None, None);
     // Higher than the priorities of `NAT` rows for the same address.
     let of_vip = priority_of(vip);
     // Later fragments have no port, so this matches the address alone.
     let (stage, mark) = (Stage::LrInDefrag, is_routed_balanced().set(1u8));
-    let (matches, actions) = (to(vip.address), vec![mark, track.clone()]);
+    let (matches, actions) = (destined_to(vip.address), vec![mark, track.clone()]);
     draft.flows(datapath, scope)(stage, priority::ROUTED_TO_VIP, matches, actions);
     if read.skips_snat {
         let actions = vec![keeps_source().set(1u8), track];

@@ -10,7 +10,7 @@
 use ipnet::IpNet;
 use weft_expr::Expr;
 
-use crate::network::unit::location::sent_from;
+use crate::output::expression::sent_from;
 use crate::pipeline::priority;
 use crate::service::balancer::model::{Balancer, Vip};
 
