@@ -19,7 +19,6 @@ mod policies;
 mod process;
 mod progress;
 mod report;
-mod rows;
 mod services;
 mod stages;
 mod way;
@@ -143,11 +142,7 @@ fn only_one(name: &str) -> Result<UnixListener> {
 }
 
 fn inside(arguments: Demo) -> ExitCode {
-    let progress = if arguments.json {
-        Progress::on_stderr()
-    } else {
-        Progress::on_stdout()
-    };
+    let progress = Progress::new(arguments.json);
     let is_json = arguments.json;
     let is_printed = std::cell::Cell::new(false);
     let on_result = |report: &Report| {

@@ -12,7 +12,7 @@
 //!
 //! `report.refused` lists the parts of the manifests that weft has refused.
 
-use std::{collections::HashMap, fmt::Write};
+use std::collections::HashMap;
 
 use weft_fabric::probe::{Family, Probe};
 use weft_untrusted::printable;
@@ -25,34 +25,19 @@ pub(super) fn render(report: &Report, probes: &[Probe], colour: Colour, width: u
     let mut text = String::new();
     for &probe in probes {
         for family in Family::ALL {
-            let pairs: Vec<&Pair> = report
-                .pairs
-                .iter()
-                .filter(|pair| pair.is_of(probe, family))
-                .collect();
+            let pairs = Vec::from_iter(report.pairs.iter().filter(|it| it.is_of(probe, family)));
             if !pairs.is_empty() {
-                grid(
-                    &mut text,
-                    report,
-                    &pairs,
-                    &format!("{probe} over {}", name(family)),
-                    colour,
-                    width,
-                );
+                let title = format!("{probe} over {}", name(family));
+                text += &grid(report, &pairs, &title, colour, width);
             }
         }
     }
-    legend(&mut text, report, colour);
-    text
+    text + &legend(report, colour)
 }
 
 /// Lists the unexpected results, then counts all results.
 pub(super) fn summary(report: &Report, colour: Colour) -> String {
-    let wrong: Vec<&Pair> = report
-        .pairs
-        .iter()
-        .filter(|pair| !pair.is_as_expected())
-        .collect();
+    let wrong = Vec::from_iter(report.pairs.iter().filter(|it| !it.is_as_expected()));
     let talk = report.pairs.iter().filter(|pair| pair.reached).count();
     let total = report.pairs.len();
     let mut text = String::new();
@@ -70,76 +55,47 @@ pub(super) fn summary(report: &Report, colour: Colour) -> String {
             pair.proto,
             name(pair.family)
         );
-        let _ = writeln!(text, "{}", colour.paint(Tone::Bad, line));
+        text += &(colour.paint(Tone::Bad, line) + "\n");
     }
     if wrong.len() > WRONG_SHOWN_MAX {
-        let _ = writeln!(
-            text,
-            "… and {} more",
-            wrong.len().saturating_sub(WRONG_SHOWN_MAX)
-        );
+        text += &format!("… and {} more\n", wrong.len() - WRONG_SHOWN_MAX);
     }
     let verdict_for = |wrong: usize| match wrong {
         0 if report.refused.is_empty() => colour.paint(Tone::Good, "all as expected"),
         0 => colour.paint(Tone::Notice, "as expected without what was refused"),
         count => colour.paint(Tone::Bad, format!("{count} unexpected")),
     };
-    let verdict = verdict_for(wrong.len());
-    let _ = writeln!(
-        text,
-        "{total} probes: {talk} answered, {} not; {verdict}",
-        total.saturating_sub(talk)
-    );
+    let (silent, verdict) = (total - talk, verdict_for(wrong.len()));
+    text += &format!("{total} probes: {talk} answered, {silent} not; {verdict}\n");
     let services = &report.services;
     if !services.is_empty() {
         let reached = services.iter().filter(|row| row.reached).count();
         let wrong = services.iter().filter(|row| !row.is_as_expected).count();
-        let verdict = verdict_for(wrong);
-        let _ = writeln!(
-            text,
-            "{} probes of Services: {reached} reached, {} not; {verdict}",
-            services.len(),
-            services.len().saturating_sub(reached)
-        );
+        let total = services.len();
+        let (silent, verdict) = (total - reached, verdict_for(wrong));
+        text +=
+            &format!("{total} probes of Services: {reached} reached, {silent} not; {verdict}\n");
     }
     for refusal in &report.refused {
         let line = format!("refused: {}", printable(refusal, REFUSAL_MAX));
-        let _ = writeln!(text, "{}", colour.paint(Tone::Bad, line));
+        text += &(colour.paint(Tone::Bad, line) + "\n");
     }
     text
 }
 
-fn grid(
-    text: &mut String,
-    report: &Report,
-    pairs: &[&Pair],
-    title: &str,
-    colour: Colour,
-    width: usize,
-) {
+fn grid(report: &Report, pairs: &[&Pair], title: &str, colour: Colour, width: usize) -> String {
     let by_ends: HashMap<(&str, &str), &Pair> = pairs
         .iter()
         .map(|pair| ((pair.from.as_str(), pair.to.as_str()), *pair))
         .collect();
     let pods = &report.pods;
-    let name_width = pods
-        .iter()
-        .map(|pod| pod.name.chars().count())
-        .max()
-        .unwrap_or(0)
-        .min(NAME_WIDTH_MAX);
-    let node_width = pods
-        .iter()
-        .filter_map(|pod| pod.node.as_ref())
-        .map(|node| node.chars().count())
-        .max()
-        .unwrap_or(0);
-    let label_width = 5usize
-        .saturating_add(name_width)
-        .saturating_add(1)
-        .saturating_add(node_width);
+    let names = pods.iter().map(|pod| pod.name.chars().count());
+    let name_width = names.max().unwrap_or(0).min(NAME_WIDTH_MAX);
+    let nodes = pods.iter().filter_map(|pod| pod.node.as_ref());
+    let node_width = nodes.map(|node| node.chars().count()).max().unwrap_or(0);
+    let label_width = 5 + name_width + 1 + node_width;
     let room = width.saturating_sub(label_width);
-    let detailed = pods.len().saturating_mul(CELL_WIDTH) <= room;
+    let detailed = pods.len() * CELL_WIDTH <= room;
     let cell_width = if detailed { CELL_WIDTH } else { MARK_WIDTH };
     let block = (room / cell_width).max(1);
     let unit = if detailed {
@@ -147,59 +103,44 @@ fn grid(
     } else {
         ""
     };
-    let _ = writeln!(text, "{}{unit}", colour.paint(Tone::Strong, title));
+    let faint = |text: String| colour.paint(Tone::Faint, text);
+    let mut text = format!("{}{unit}\n", colour.paint(Tone::Strong, title));
     for first in (0..pods.len()).step_by(block) {
         let columns = pods.iter().enumerate().skip(first).take(block);
-        let _ = write!(text, "{:label_width$}", "");
+        text += &" ".repeat(label_width);
         for (column, _) in columns.clone() {
-            let _ = write!(
-                text,
-                "{}",
-                colour.paint(
-                    Tone::Faint,
-                    format!("{:>cell_width$}", column.saturating_add(1))
-                )
-            );
+            text += &faint(format!("{:>cell_width$}", column + 1));
         }
         text.push('\n');
         for (row, from) in pods.iter().enumerate() {
-            let number = colour.paint(Tone::Faint, format!("{:>3}", row.saturating_add(1)));
+            let number = faint(format!("{:>3}", row + 1));
             let name = shortened(&from.name, name_width);
-            let node = colour.paint(
-                Tone::Faint,
-                format!("{:<node_width$}", from.node.as_deref().unwrap_or("")),
-            );
-            let _ = write!(text, "{number}  {name:<name_width$} {node}");
+            let node = from.node.as_deref().unwrap_or("");
+            let node = faint(format!("{node:<node_width$}"));
+            text += &format!("{number}  {name:<name_width$} {node}");
             for (column, to) in columns.clone() {
-                let pair = by_ends
-                    .get(&(from.name.as_str(), to.name.as_str()))
-                    .copied();
-                let (tone, cell) = if row == column {
-                    (Tone::Faint, "·".to_owned())
-                } else {
-                    cell(pair, detailed)
+                let pair = by_ends.get(&(from.name.as_str(), to.name.as_str()));
+                let (tone, cell) = match row == column {
+                    true => (Tone::Faint, "·".to_owned()),
+                    false => cell(pair.copied(), detailed),
                 };
-                let _ = write!(
-                    text,
-                    "{}",
-                    colour.paint(tone, format!("{cell:>cell_width$}"))
-                );
+                text += &colour.paint(tone, format!("{cell:>cell_width$}"));
             }
             text.push('\n');
         }
         text.push('\n');
     }
+    text
 }
 
 fn cell(pair: Option<&Pair>, detailed: bool) -> (Tone, String) {
     let Some(pair) = pair else {
         return (Tone::Faint, " ".to_owned());
     };
+    let rtt_us = pair.rtt_us.unwrap_or(0);
     match (pair.reached, pair.expected) {
-        (true, true) if detailed && pair.rtt_us.unwrap_or(0) > SLOW_US => {
-            (Tone::Notice, milliseconds(pair.rtt_us.unwrap_or(0)))
-        }
-        (true, true) if detailed => (Tone::Good, milliseconds(pair.rtt_us.unwrap_or(0))),
+        (true, true) if detailed && rtt_us > SLOW_US => (Tone::Notice, milliseconds(rtt_us)),
+        (true, true) if detailed => (Tone::Good, milliseconds(rtt_us)),
         (true, true) => (Tone::Good, "✓".to_owned()),
         (false, false) => (Tone::Faint, ISOLATED.to_owned()),
         (false, true) => (Tone::Bad, if detailed { "LOST" } else { "✗" }.to_owned()),
@@ -217,39 +158,25 @@ fn milliseconds(rtt_us: u64) -> String {
     }
 }
 
-fn legend(text: &mut String, report: &Report, colour: Colour) {
-    if report
-        .pairs
-        .iter()
-        .any(|pair| !pair.reached && !pair.expected)
-    {
-        let _ = writeln!(
-            text,
-            "{ISOLATED} not reached, as expected: the pods are on different routers, the port is not declared, or a policy denies it"
-        );
+fn legend(report: &Report, colour: Colour) -> String {
+    let has = |reached: bool, expected: bool| {
+        let mut pairs = report.pairs.iter();
+        pairs.any(|pair| pair.reached == reached && pair.expected == expected)
+    };
+    let mut text = String::new();
+    if has(false, false) {
+        text += ISOLATED;
+        text += " not reached, as expected: the pods are on different routers, the port is not declared, or a policy denies it\n";
     }
-    if report
-        .pairs
-        .iter()
-        .any(|pair| !pair.reached && pair.expected)
-    {
-        let _ = writeln!(
-            text,
-            "{} should be reached, but was not",
-            colour.paint(Tone::Bad, "LOST ✗")
-        );
+    if has(false, true) {
+        text += &colour.paint(Tone::Bad, "LOST ✗");
+        text += " should be reached, but was not\n";
     }
-    if report
-        .pairs
-        .iter()
-        .any(|pair| pair.reached && !pair.expected)
-    {
-        let _ = writeln!(
-            text,
-            "{} should be isolated, but was reached",
-            colour.paint(Tone::Bad, "LEAK !")
-        );
+    if has(true, false) {
+        text += &colour.paint(Tone::Bad, "LEAK !");
+        text += " should be isolated, but was reached\n";
     }
+    text
 }
 
 /// Name of an address family in text.

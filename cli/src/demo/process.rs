@@ -6,7 +6,7 @@
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
-    process::{ExitStatus, Stdio},
+    process::Stdio,
     time::Duration,
 };
 
@@ -100,7 +100,16 @@ impl WeftRun {
     /// Waits until the process ends unexpectedly, and returns the reason.
     pub(super) async fn failed(&mut self) -> anyhow::Error {
         let status = self.child.wait().await;
-        self.ended(status)
+        let text = fs::read_to_string(&self.log).unwrap_or_default();
+        let last = text
+            .lines()
+            .rev()
+            .find(|line| !line.trim().is_empty())
+            .unwrap_or("it logged nothing");
+        match status {
+            Ok(status) => anyhow::anyhow!("weft run ended ({status}): {last}"),
+            Err(error) => anyhow::anyhow!("weft run: {error}"),
+        }
     }
 
     /// Waits until it logs a warning that contains this text, and returns the line.
@@ -115,19 +124,6 @@ impl WeftRun {
                     return line;
                 }
             }
-        }
-    }
-
-    fn ended(&self, status: std::io::Result<ExitStatus>) -> anyhow::Error {
-        let text = fs::read_to_string(&self.log).unwrap_or_default();
-        let last = text
-            .lines()
-            .rev()
-            .find(|line| !line.trim().is_empty())
-            .unwrap_or("it logged nothing");
-        match status {
-            Ok(status) => anyhow::anyhow!("weft run ended ({status}): {last}"),
-            Err(error) => anyhow::anyhow!("weft run: {error}"),
         }
     }
 
@@ -149,14 +145,11 @@ impl WeftRun {
     pub(super) fn settle(&self) -> impl Future<Output = Result<()>> + use<> {
         let northbound = self.northbound.clone();
         async move {
-            timeout(scaled(SETTLE_MAX), settle(&northbound))
-                .await
-                .with_context(|| {
-                    format!(
-                        "the nodes did not acknowledge a change within {} s",
-                        scaled(SETTLE_MAX).as_secs()
-                    )
-                })?
+            let limit = scaled(SETTLE_MAX);
+            let seconds = limit.as_secs();
+            let late = || format!("the nodes did not acknowledge a change within {seconds} s");
+            let settled = timeout(limit, settle(&northbound)).await;
+            settled.with_context(late)?
         }
     }
 
@@ -175,21 +168,15 @@ impl WeftRun {
 
 /// Increments `NB_Global.nb_cfg` and waits until `hv_cfg` has reached it.
 async fn settle(northbound: &Connection) -> Result<()> {
-    let table = || NbGlobal::NAME.into();
-    let columns = || Some(vec!["nb_cfg".into()]);
     let select = Operation::Select {
-        table: table(),
+        table: NbGlobal::NAME.into(),
         conditions: vec![],
-        columns: columns(),
+        columns: Some(vec!["nb_cfg".into()]),
     };
     let raise = Operation::Mutate {
-        table: table(),
+        table: NbGlobal::NAME.into(),
         conditions: vec![],
-        mutations: vec![Mutation {
-            column: "nb_cfg".into(),
-            mutator: Mutator::Add,
-            value: Datum::from(1),
-        }],
+        mutations: vec![Mutation::new("nb_cfg", Mutator::Add, Datum::from(1))],
     };
     let mut results = northbound.transact(vec![raise, select]).await?.into_iter();
     let rows = match (results.next(), results.next()) {

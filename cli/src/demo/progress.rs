@@ -13,30 +13,19 @@ use crate::terminal::{self, Colour, Tone};
 /// Where progress lines and results go.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
-    to: Stream,
+    is_on_stderr: bool,
     colour: Colour,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum Stream {
-    Stdout,
-    Stderr,
-}
-
 impl Progress {
-    /// Writes to stdout.
-    pub(super) fn on_stdout() -> Progress {
+    /// Writes to stdout, unless that is for the JSON report.
+    pub(super) fn new(is_json: bool) -> Progress {
         Progress {
-            to: Stream::Stdout,
-            colour: Colour::of_stdout(),
-        }
-    }
-
-    /// Writes to stderr, because stdout is for the JSON report.
-    pub(super) fn on_stderr() -> Progress {
-        Progress {
-            to: Stream::Stderr,
-            colour: Colour::of_stderr(),
+            is_on_stderr: is_json,
+            colour: match is_json {
+                true => Colour::of_stderr(),
+                false => Colour::of_stdout(),
+            },
         }
     }
 
@@ -52,20 +41,16 @@ impl Progress {
     pub(super) async fn step<T, E>(
         self,
         name: &str,
-        step: impl Future<Output = Result<(T, String), E>>,
+        detail: &str,
+        step: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let begin = Instant::now();
         let outcome = step.await;
         match outcome {
-            Ok((value, detail)) => {
-                self.done(name, begin.elapsed(), &detail);
-                Ok(value)
-            }
-            Err(error) => {
-                self.line(format_args!("{} {name}", self.colour.paint(Tone::Bad, "✗")));
-                Err(error)
-            }
+            Ok(_) => self.done(name, begin.elapsed(), detail),
+            Err(_) => self.line(format_args!("{} {name}", self.colour.paint(Tone::Bad, "✗"))),
         }
+        outcome
     }
 
     /// Prints the name, the duration and the result of a completed step.
@@ -82,12 +67,17 @@ impl Progress {
         self.text(&format!("{line}\n"));
     }
 
+    /// Prints an indented line about something notable that is no failure.
+    pub(super) fn notice(self, text: &str) {
+        self.line(self.colour.paint(Tone::Notice, format!("  {text}")));
+    }
+
     /// Prints text that already ends with a newline.
     pub(super) fn text(self, text: &str) {
-        match self.to {
+        match self.is_on_stderr {
             // A closed stdout does not stop the run, since the exit status still matters.
-            Stream::Stdout => drop(terminal::write_stdout(text)),
-            Stream::Stderr => terminal::write_stderr(text),
+            false => drop(terminal::write_stdout(text)),
+            true => terminal::write_stderr(text),
         }
     }
 

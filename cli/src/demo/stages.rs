@@ -28,12 +28,12 @@ use weft_fabric::{
     node::{BR_INT, Datapath, RUN},
     patience::scaled,
     pod::Pod,
-    probe::{Family, Probe, probe_all, reach},
+    probe::{Probe, probe_all, reach},
     sandbox,
     switch::{changed, flows},
 };
 use weft_northd::index::Object;
-use weft_schema::nb::show;
+use weft_schema::nb::{Shown, show};
 
 use super::{
     failover,
@@ -45,7 +45,7 @@ use super::{
     report::{Pair, Pod as PodRow, Report},
     services, way,
 };
-use crate::{arguments::Demo, terminal::Tone};
+use crate::{arguments::Demo, tables};
 
 /// How the run ended.
 #[derive(Debug)]
@@ -68,36 +68,105 @@ pub(super) async fn run(
     on_result: impl Fn(&Report),
     cancel: CancellationToken,
 ) -> (Report, Ending) {
-    let mut stages = Stages {
-        arguments,
-        progress,
-        report: Report::default(),
-        manifests: None,
-        weft: None,
-        kubelet: None,
-        policies: Policies::default(),
-        warned: BTreeSet::new(),
-        is_complete: false,
+    let mut report = Report {
+        nodes: Vec::from_iter((1..=arguments.nodes).map(|number| format!("n{number}"))),
+        ..Report::default()
     };
+    let mut started = None;
     let ending = tokio::select! {
         biased;
-        () = cancel.cancelled() => if stages.is_complete { Ending::Done } else { Ending::Interrupted },
-        outcome = stages.go(on_result) => match outcome {
+        () = cancel.cancelled() => Ending::Interrupted,
+        outcome = start(&arguments, progress, &mut report, &mut started, on_result) => match outcome {
             Ok(()) => Ending::Done,
             Err(error) => Ending::Failed(error),
         },
     };
-    stages.shut_down().await;
-    (stages.report, ending)
+    let is_complete = started.as_ref().is_some_and(|it| it.is_complete);
+    let begin = Instant::now();
+    if let Some(stages) = started {
+        stages.shut_down().await;
+    }
+    progress.line("");
+    progress.done("down", begin.elapsed(), "nothing is left behind");
+    match ending {
+        Ending::Interrupted if is_complete => (report, Ending::Done),
+        _ => (report, ending),
+    }
 }
 
-struct Stages {
-    arguments: Demo,
+/// Starts the nodes, weft and the kubelet, then runs the other stages. The caller shuts `started`
+/// down, also if it cancels this function.
+async fn start<'a>(
+    arguments: &'a Demo,
     progress: Progress,
-    report: Report,
-    manifests: Option<Manifests>,
-    weft: Option<WeftRun>,
-    kubelet: Option<Kubelet>,
+    report: &'a mut Report,
+    started: &mut Option<Stages<'a>>,
+    on_result: impl Fn(&Report),
+) -> Result<()> {
+    let fabric = Arc::new(nodes(arguments.nodes, progress).await?);
+    let directory = Path::new(RUN);
+    let manifests =
+        Manifests::prepare(directory.join("manifests"), arguments.manifests.as_deref())?;
+    let reader = Arc::new(Reader::new(manifests.directory()));
+    let objects = reader.objects()?;
+    let management = Management::open(&fabric, Transport::Tls);
+    let detail = "a certificate per node; ovsdb-server listens on pssl:6640 of each";
+    let management = progress.step("TLS", detail, management).await?;
+    let options = failover::options(arguments);
+    let weft = WeftRun::start(manifests.directory(), &management, directory, &options);
+    let detail = format!("northbound database at {RUN}/nb.sock");
+    let weft = progress.step("weft run", &detail, weft).await?;
+    let northbound = weft.northbound().clone();
+    let stages = started.insert(Stages {
+        arguments,
+        progress,
+        report,
+        manifests,
+        weft,
+        kubelet: Kubelet::start(Arc::clone(&fabric), northbound, reader.ports_of()),
+        policies: Policies::default(),
+        warned: BTreeSet::new(),
+        is_complete: false,
+    });
+    stages.go(&fabric, &objects, on_result).await
+}
+
+async fn nodes(count: u8, progress: Progress) -> Result<Fabric> {
+    let config = FabricConfig {
+        nodes: count,
+        ..FabricConfig::default()
+    };
+    let begin = Instant::now();
+    let done = |name: &str, detail: String| progress.done(name, begin.elapsed(), &detail);
+    let fabric = Fabric::start(&config, |step| match step {
+        Step::Underlay => done("underlay", format!("MTU {}", config.underlay_mtu)),
+        Step::Node {
+            name,
+            address,
+            datapath,
+        } => {
+            let engine = match datapath {
+                Datapath::Kernel => "kernel datapath",
+                Datapath::Userspace => "userspace datapath",
+            };
+            done(
+                &format!("node {name}"),
+                format!("ovsdb-server and ovs-vswitchd, {engine}, tunnel address {address}"),
+            );
+        }
+        Step::Ready => {}
+    });
+    fabric.await
+}
+
+/// A run after weft and the kubelet have started.
+struct Stages<'a> {
+    arguments: &'a Demo,
+    progress: Progress,
+    report: &'a mut Report,
+    manifests: Manifests,
+    weft: WeftRun,
+    kubelet: Kubelet,
     policies: Policies,
     /// Warnings of weft that were printed already.
     warned: BTreeSet<String>,
@@ -105,123 +174,49 @@ struct Stages {
     is_complete: bool,
 }
 
-impl Stages {
-    async fn go(&mut self, on_result: impl Fn(&Report)) -> Result<()> {
+impl Stages<'_> {
+    async fn go(
+        &mut self,
+        fabric: &Fabric,
+        objects: &[Object],
+        on_result: impl Fn(&Report),
+    ) -> Result<()> {
         let progress = self.progress;
-        let fabric = Arc::new(self.nodes().await?);
-        let directory = Path::new(RUN);
-        let manifests = Manifests::prepare(
-            directory.join("manifests"),
-            self.arguments.manifests.as_deref(),
-        )?;
-        let reader = Arc::new(Reader::new(manifests.directory()));
-        let objects = reader.objects()?;
-        let facts = manifests::facts(&objects);
-        let management = progress
-            .step("TLS", async {
-                let management = Management::open(&fabric, Transport::Tls).await?;
-                let detail = "a certificate per node; ovsdb-server listens on pssl:6640 of each";
-                anyhow::Ok((management, detail.to_owned()))
-            })
-            .await?;
-        let options = failover::options(&self.arguments);
-        let weft = progress
-            .step("weft run", async {
-                let weft =
-                    WeftRun::start(manifests.directory(), &management, directory, &options).await?;
-                anyhow::Ok((
-                    weft,
-                    format!("northbound database at {}/nb.sock", directory.display()),
-                ))
-            })
-            .await?;
-        self.kubelet = Some(Kubelet::start(
-            Arc::clone(&fabric),
-            weft.northbound().clone(),
-            reader.ports_of(),
-        ));
-        self.weft = Some(weft);
-        self.manifests = Some(manifests);
+        let facts = manifests::facts(objects);
         let pods = self.pods(&facts).await?;
         self.topology().await?;
         if pods.is_empty() {
-            progress.line(progress.colour().paint(
-                Tone::Notice,
-                "  the manifests have no pods, so there is nothing to probe",
-            ));
+            progress.notice("the manifests have no pods, so there is nothing to probe");
         } else {
-            self.policies = Policies::read(&objects, &pods)?;
+            self.policies = Policies::read(objects, &pods)?;
             self.reachability(&pods, &facts).await;
-            self.services(&objects, &pods, &facts).await?;
+            self.services(objects, &pods, &facts).await?;
             progress.heading("path between nodes: packets that each node received from its tunnel");
             progress.line(format_args!(
                 "  {} pings for each pair: the receiver's node counts the requests, the sender's node the replies",
                 way::PINGS
             ));
-            progress.text(&way::trace(&fabric, &pods, &self.report, progress.colour()).await?);
-            self.add_and_remove(&fabric, &pods, &facts).await?;
+            progress.text(&way::trace(fabric, &pods, self.report, progress.colour()).await?);
+            self.add_and_remove(fabric, &pods, &facts).await?;
         }
-        if let Some(weft) = self.weft.as_ref().filter(|_| self.arguments.failover) {
-            self.report.failover = Some(failover::show(&fabric, weft, progress).await?);
+        if self.arguments.failover {
+            self.report.failover = Some(failover::show(fabric, &self.weft, progress).await?);
         }
         progress.line("");
-        progress.text(&matrix::summary(&self.report, progress.colour()));
+        progress.text(&matrix::summary(self.report, progress.colour()));
         self.report.update_ok();
         self.is_complete = true;
-        on_result(&self.report);
+        on_result(self.report);
         if self.arguments.keep {
             self.keep(&pods).await?;
         }
         Ok(())
     }
 
-    async fn nodes(&mut self) -> Result<Fabric> {
-        let progress = self.progress;
-        let config = FabricConfig {
-            nodes: self.arguments.nodes,
-            ..FabricConfig::default()
-        };
-        self.report.nodes = (1..=config.nodes)
-            .map(|number| format!("n{number}"))
-            .collect();
-        let begin = Instant::now();
-        let fabric = Fabric::start(&config, |step| {
-            let (name, detail) = match step {
-                Step::Underlay => (
-                    "underlay".to_owned(),
-                    format!("MTU {}", config.underlay_mtu),
-                ),
-                Step::Node {
-                    name,
-                    address,
-                    datapath,
-                } => {
-                    let engine = match datapath {
-                        Datapath::Kernel => "kernel datapath",
-                        Datapath::Userspace => "userspace datapath",
-                    };
-                    (
-                        format!("node {name}"),
-                        format!(
-                            "ovsdb-server and ovs-vswitchd, {engine}, tunnel address {address}"
-                        ),
-                    )
-                }
-                Step::Ready => return,
-            };
-            progress.done(&name, begin.elapsed(), &detail);
-        });
-        fabric.await
-    }
-
     /// Waits until the pods of the manifests run. A pod without a port is reported and left out.
     async fn pods(&mut self, facts: &BTreeMap<String, PodFacts>) -> Result<Vec<Arc<Pod>>> {
         let progress = self.progress;
-        let kubelet = self
-            .kubelet
-            .as_ref()
-            .context("the kubelet has not started")?;
-        let weft = self.weft.as_mut().context("weft run has not started")?;
+        let (kubelet, weft) = (&self.kubelet, &mut self.weft);
         let has_all = weft.settle();
         let begin = Instant::now();
         let waited = async {
@@ -244,23 +239,13 @@ impl Stages {
             pods = waited => pods,
             error = weft.failed() => Err(error),
         };
-        let pods = match pods {
-            Ok(pods) => pods,
-            Err(error) => {
-                self.warn();
-                return Err(error);
-            }
-        };
-        progress.done(
-            "pods",
-            begin.elapsed(),
-            &format!("{} attached and configured", pods.len()),
-        );
+        let pods = pods.inspect_err(|_| self.warn())?;
+        let detail = format!("{} attached and configured", pods.len());
+        progress.done("pods", begin.elapsed(), &detail);
         let begin = Instant::now();
-        let weft = self.weft.as_ref().context("weft run has not started")?;
-        weft.settle().await?;
+        self.weft.settle().await?;
         progress.done("flows", begin.elapsed(), "acknowledged by every node");
-        let refusals = weft.refusals().await?;
+        let refusals = self.weft.refusals().await?;
         self.report.refused = refusals.iter().map(|it| self.for_user(it)).collect();
         self.warn();
         self.report.pods = facts
@@ -279,39 +264,36 @@ impl Stages {
             bail!("weft gave no port to any of the {} pods", facts.len());
         }
         for missing in self.report.pods.iter().filter(|pod| pod.node.is_none()) {
-            progress.line(progress.colour().paint(
-                Tone::Notice,
-                format!("  {} has no port; see weft's warning above", missing.name),
-            ));
+            let name = &missing.name;
+            progress.notice(&format!("{name} has no port; see weft's warning above"));
         }
         Ok(pods)
     }
 
     /// Prints the new warnings of weft.
     fn warn(&mut self) {
-        for line in self.weft.iter().flat_map(WeftRun::warnings) {
+        for line in self.weft.warnings() {
             if self.warned.insert(line.clone()) {
-                let shown = format!("  {}", self.for_user(&line));
-                let progress = self.progress;
-                progress.line(progress.colour().paint(Tone::Notice, shown));
+                self.progress.notice(&self.for_user(&line));
             }
         }
     }
 
     /// Returns a message of weft with the user's directory in place of its copy.
     fn for_user(&self, line: &str) -> String {
-        let (Some(copy), Some(given)) = (&self.manifests, &self.arguments.manifests) else {
+        let Some(given) = &self.arguments.manifests else {
             return line.to_owned();
         };
-        let [copy, given] = [copy.directory(), given].map(|it| it.display().to_string());
+        let [copy, given] = [self.manifests.directory(), given].map(|it| it.display().to_string());
         line.replace(&copy, &given)
     }
 
     async fn topology(&self) -> Result<()> {
-        let weft = self.weft.as_ref().context("weft run has not started")?;
-        let text = show(&super::rows::read(weft.northbound()).await?);
+        let mut rows = Shown::default();
+        let add = |table, uuid, row| Ok(rows.add(table, uuid, &row)?);
+        tables::read(self.weft.northbound(), Shown::TABLES, add).await?;
         self.progress.heading("weft show");
-        self.progress.text(&text);
+        self.progress.text(&show(&rows));
         Ok(())
     }
 
@@ -339,46 +321,29 @@ impl Stages {
         }
         let took = begin.elapsed();
         let nothing = PodFacts::default();
-        self.report.pairs = outcomes
-            .into_iter()
-            .map(|outcome| {
-                let facts_of = |name: &str| facts.get(name).unwrap_or(&nothing);
-                Pair {
-                    expected: is_expected(
-                        facts_of(&outcome.from),
-                        facts_of(&outcome.to),
-                        outcome.probe,
-                    ) && self.policies.pass(
-                        &outcome.from,
-                        &outcome.to,
-                        outcome.probe,
-                        outcome.family,
-                    ),
-                    proto: outcome.probe.protocol(),
-                    port: outcome.probe.port(),
-                    family: outcome.family,
-                    reached: outcome.rtt.is_some(),
-                    rtt_us: outcome
-                        .rtt
-                        .map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
-                    from: outcome.from,
-                    to: outcome.to,
-                }
-            })
-            .collect();
-        self.progress.line("");
-        self.progress.done(
-            "probes",
-            took,
-            &format!("{} from pod to pod", self.report.pairs.len()),
-        );
-        self.progress.heading("reachability between pods");
-        self.progress.text(&matrix::render(
-            &self.report,
-            &probes,
-            self.progress.colour(),
-            WIDTH,
-        ));
+        let facts_of = |name: &str| facts.get(name).unwrap_or(&nothing);
+        for outcome in outcomes {
+            let (from, to) = (outcome.from, outcome.to);
+            let (probe, family, rtt) = (outcome.probe, outcome.family, outcome.rtt);
+            self.report.pairs.push(Pair {
+                expected: is_expected(facts_of(&from), facts_of(&to), probe)
+                    && self.policies.pass(&from, &to, probe, family),
+                proto: probe.protocol(),
+                port: probe.port(),
+                family,
+                reached: rtt.is_some(),
+                rtt_us: rtt.map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
+                from,
+                to,
+            });
+        }
+        let progress = self.progress;
+        let detail = format!("{} from pod to pod", self.report.pairs.len());
+        progress.line("");
+        progress.done("probes", took, &detail);
+        progress.heading("reachability between pods");
+        let text = matrix::render(self.report, &probes, progress.colour(), WIDTH);
+        progress.text(&text);
     }
 
     /// Probes every port of every Service from every pod, if there are Services.
@@ -388,7 +353,6 @@ impl Stages {
         pods: &[Arc<Pod>],
         facts: &BTreeMap<String, PodFacts>,
     ) -> Result<()> {
-        let weft = self.weft.as_ref().context("weft run has not started")?;
         let routers = manifests::routers(objects);
         let router_of = |namespace: &str| routers.get(namespace).cloned().flatten();
         let known = pods
@@ -396,7 +360,7 @@ impl Stages {
             .filter_map(|pod| Some((pod.name(), (pod.addresses(), facts.get(pod.name())?))));
         let running = services::Running {
             pods: known.collect(),
-            services: services::addresses(weft.northbound()).await?,
+            services: services::addresses(self.weft.northbound()).await?,
         };
         let services = services::facts(objects, router_of, &running);
         if services.is_empty() {
@@ -407,15 +371,9 @@ impl Stages {
             services::probe(pods, facts, &self.policies, &services, &running.services).await;
         let progress = self.progress;
         progress.line("");
-        progress.done(
-            "services",
-            begin.elapsed(),
-            &format!(
-                "{} ports of Services, probed from {} pods",
-                services.len(),
-                pods.len()
-            ),
-        );
+        let (ports, pods) = (services.len(), pods.len());
+        let detail = format!("{ports} ports of Services, probed from {pods} pods");
+        progress.done("services", begin.elapsed(), &detail);
         progress.heading("Services and the pods that answer for them");
         progress.text(&services::render(&self.report.services, progress.colour()));
         Ok(())
@@ -475,11 +433,7 @@ impl Stages {
         namespace: &str,
         pod: &str,
     ) -> Result<bool> {
-        let (Some(manifests), Some(weft), Some(kubelet)) =
-            (&self.manifests, &mut self.weft, &self.kubelet)
-        else {
-            return Ok(true);
-        };
+        let (manifests, weft, kubelet) = (&self.manifests, &mut self.weft, &self.kubelet);
         let progress = self.progress;
         let name = format!("{namespace}/{pod}");
         let before = all_flows(fabric).await?;
@@ -490,7 +444,7 @@ impl Stages {
         let now = tokio::select! {
             now = kubelet.wait(scaled(CHANGE_PATIENCE), is_there) => now?,
             warning = warning => {
-                progress.line(progress.colour().paint(Tone::Notice, format!("  {warning}")));
+                progress.notice(&warning);
                 self.warned.insert(warning);
                 manifests.remove_pod()?;
                 return Ok(false);
@@ -502,10 +456,7 @@ impl Stages {
             .iter()
             .find(|pod| pod.name() == name)
             .context("the added pod runs")?;
-        let Some(family) = Family::ALL
-            .into_iter()
-            .find(|family| peer.address(*family).is_some() && added.address(*family).is_some())
-        else {
+        let Some(family) = way::common_family(peer, added) else {
             bail!("{name} has no address of a family that {} has", peer.name());
         };
         let mut rtt = reach(peer, added, Probe::Icmp, family).await;
@@ -532,10 +483,7 @@ impl Stages {
             peer.name(),
             first_ping.as_millis(),
         ));
-        progress.line(format_args!(
-            "    flows changed: {}",
-            difference(&before, &after)
-        ));
+        progress.line(flows_changed(&before, &after));
 
         let begin = Instant::now();
         manifests.remove_pod()?;
@@ -549,10 +497,7 @@ impl Stages {
             "  - {name}: removed from every node after {} ms",
             gone.as_millis()
         ));
-        progress.line(format_args!(
-            "    flows changed: {}",
-            difference(&after, &last)
-        ));
+        progress.line(flows_changed(&after, &last));
         Ok(true)
     }
 
@@ -592,10 +537,9 @@ impl Stages {
                 weft.display()
             ));
         }
-        let directory = match (&self.arguments.manifests, &self.manifests) {
-            (Some(given), _) => given.display().to_string(),
-            (None, Some(manifests)) => format!("{inside}{}", manifests.directory().display()),
-            (None, None) => return Ok(()),
+        let directory = match &self.arguments.manifests {
+            Some(given) => given.display().to_string(),
+            None => format!("{inside}{}", self.manifests.directory().display()),
         };
         progress.line(format_args!(
             "  edit, add or remove a file in {directory}: the network follows"
@@ -609,17 +553,12 @@ impl Stages {
 
     /// Prints added and removed pods and the warnings of weft, until a signal or a failure.
     async fn follow(&mut self) -> Result<()> {
-        let mut pods = self
-            .kubelet
-            .as_ref()
-            .context("the kubelet has not started")?
-            .pods();
+        let mut pods = self.kubelet.pods();
         let mut known = names(&pods.borrow_and_update());
         let mut look = tokio::time::interval(LOOK);
         loop {
-            let weft = self.weft.as_mut().context("weft run has not started")?;
             tokio::select! {
-                error = weft.failed() => return Err(error),
+                error = self.weft.failed() => return Err(error),
                 changed = pods.changed() => changed.context("the kubelet has ended")?,
                 _ = look.tick() => {}
             }
@@ -636,22 +575,14 @@ impl Stages {
     }
 
     /// Stops the pods, then weft. The nodes and everything else end with the sandbox.
-    async fn shut_down(&mut self) {
-        let begin = Instant::now();
+    async fn shut_down(self) {
         // Stops copying the user's changes.
-        drop(self.manifests.take());
-        if let Some(kubelet) = self.kubelet.take() {
-            let stopped = tokio::time::timeout(scaled(DOWN_PATIENCE), kubelet.stop()).await;
-            if stopped.is_err() {
-                tracing::warn!("pods were not removed in time; they end with the sandbox");
-            }
+        drop(self.manifests);
+        let stopped = tokio::time::timeout(scaled(DOWN_PATIENCE), self.kubelet.stop()).await;
+        if stopped.is_err() {
+            tracing::warn!("pods were not removed in time; they end with the sandbox");
         }
-        if let Some(weft) = self.weft.take() {
-            weft.stop().await;
-        }
-        self.progress.line("");
-        self.progress
-            .done("down", begin.elapsed(), "nothing is left behind");
+        self.weft.stop().await;
     }
 }
 
@@ -690,7 +621,7 @@ async fn all_flows(fabric: &Fabric) -> Result<BTreeMap<String, BTreeSet<String>>
     Ok(try_join_all(all).await?.into_iter().collect())
 }
 
-fn difference(
+fn flows_changed(
     before: &BTreeMap<String, BTreeSet<String>>,
     after: &BTreeMap<String, BTreeSet<String>>,
 ) -> String {
@@ -699,7 +630,8 @@ fn difference(
         let (added, removed) = changed(before.get(node).unwrap_or(&nothing), flows);
         format!("{node} +{added} -{removed}")
     };
-    after.iter().map(one).collect::<Vec<_>>().join(", ")
+    let nodes = Vec::from_iter(after.iter().map(one));
+    format!("    flows changed: {}", nodes.join(", "))
 }
 
 fn names(pods: &Pods) -> BTreeMap<String, String> {

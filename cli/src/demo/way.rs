@@ -6,8 +6,7 @@
 //! Must not: use counters of weft. The switches' counters are independent evidence.
 
 use std::{
-    collections::BTreeMap,
-    fmt::Write,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -21,6 +20,7 @@ use weft_fabric::{
     probe::{Family, Probe, reach},
     switch::tunnel_counters,
 };
+use weft_inspect::internal::count;
 
 use super::report::Report;
 use crate::terminal::{Colour, Tone};
@@ -55,7 +55,8 @@ pub(super) async fn trace(
         .partition(|(from, to)| from.node().name() == to.node().name());
     let all = remote.len();
     if all > PAIRS_MAX {
-        remote = one_per_nodes(remote);
+        let mut seen = BTreeSet::new();
+        remote.retain(|&(from, to)| seen.insert((from.node().name(), to.node().name())));
     }
     let mut text = String::new();
     let width = remote
@@ -68,47 +69,30 @@ pub(super) async fn trace(
         ping(from, to).await;
         let (source, destination) = (from.node().name(), to.node().name());
         let after = settled(fabric, &before, &[source, destination]).await?;
-        let rose: BTreeMap<&str, u64> = after
-            .iter()
-            .map(|(node, count)| {
-                (
-                    node.as_str(),
-                    count.saturating_sub(before.get(node).copied().unwrap_or(0)),
-                )
-            })
-            .collect();
-        let count = |node: &str| rose.get(node).copied().unwrap_or(0);
-        let elsewhere: u64 = rose
-            .iter()
-            .filter(|(node, _)| **node != source && **node != destination)
-            .map(|(_, count)| count)
-            .sum();
-        let tone = if count(source) >= PINGS && count(destination) >= PINGS {
+        let rose = |node: &str| rise(&before, &after, node);
+        let others = after
+            .keys()
+            .filter(|it| *it != source && *it != destination);
+        let elsewhere: u64 = others.map(|node| rose(node)).sum();
+        let tone = if rose(source) >= PINGS && rose(destination) >= PINGS {
             Tone::Good
         } else {
             Tone::Bad
         };
         let mut counted = format!(
             "{destination} +{}  {source} +{}",
-            count(destination),
-            count(source)
+            rose(destination),
+            rose(source)
         );
         if elsewhere > 0 {
-            let _ = write!(counted, "  other nodes +{elsewhere}");
+            counted += &format!("  other nodes +{elsewhere}");
         }
-        let _ = writeln!(
-            text,
-            "  {:width$}   {}",
-            label(from, to),
-            colour.paint(tone, counted)
-        );
+        let (label, counted) = (label(from, to), colour.paint(tone, counted));
+        text += &format!("  {label:width$}   {counted}\n");
         before = after;
     }
     if all > remote.len() {
-        let _ = writeln!(
-            text,
-            "  only one pair for every two nodes is shown; there are {all} pairs"
-        );
+        text += &format!("  only one pair for every two nodes is shown; there are {all} pairs\n");
     }
     if !local.is_empty() {
         for (from, to) in local.iter().take(PAIRS_MAX) {
@@ -116,14 +100,8 @@ pub(super) async fn trace(
         }
         let after: u64 = received(fabric).await?.values().sum();
         let total = after.saturating_sub(before.values().sum());
-        let _ = writeln!(
-            text,
-            "  {} of pods on one node: +{total} on all nodes together",
-            match local.len().min(PAIRS_MAX) {
-                1 => "1 pair".to_owned(),
-                count => format!("{count} pairs"),
-            }
-        );
+        let pairs = count(local.len().min(PAIRS_MAX), "pair");
+        text += &format!("  {pairs} of pods on one node: +{total} on all nodes together\n");
     }
     Ok(text)
 }
@@ -131,11 +109,14 @@ pub(super) async fn trace(
 /// Pings for each pair.
 pub(super) const PINGS: u64 = 3;
 
+/// Returns the first address family that both pods have.
+pub(super) fn common_family(from: &Pod, to: &Pod) -> Option<Family> {
+    let mut all = Family::ALL.into_iter();
+    all.find(|family| from.address(*family).is_some() && to.address(*family).is_some())
+}
+
 async fn ping(from: &Pod, to: &Pod) {
-    if let Some(family) = Family::ALL
-        .into_iter()
-        .find(|family| from.address(*family).is_some() && to.address(*family).is_some())
-    {
+    if let Some(family) = common_family(from, to) {
         for _ in 0..PINGS {
             // The counters show whether the reply returned.
             let _ = reach(from, to, Probe::Icmp, family).await;
@@ -178,26 +159,17 @@ async fn settled(
     let deadline = Instant::now() + scaled(COUNTED_MAX);
     loop {
         let now = received(fabric).await?;
-        let rose = |node: &&str| {
-            now.get(*node)
-                .copied()
-                .unwrap_or(0)
-                .saturating_sub(before.get(*node).copied().unwrap_or(0))
-        };
-        if nodes.iter().all(|node| rose(node) >= PINGS) || Instant::now() >= deadline {
+        let has_counted = nodes.iter().all(|node| rise(before, &now, node) >= PINGS);
+        if has_counted || Instant::now() >= deadline {
             return Ok(now);
         }
     }
 }
 
-fn one_per_nodes<'a>(
-    pairs: Vec<(&'a Arc<Pod>, &'a Arc<Pod>)>,
-) -> Vec<(&'a Arc<Pod>, &'a Arc<Pod>)> {
-    let mut seen = std::collections::BTreeSet::new();
-    pairs
-        .into_iter()
-        .filter(|(from, to)| seen.insert((from.node().name(), to.node().name())))
-        .collect()
+/// Returns the packets that a node has received between two readings.
+fn rise(before: &BTreeMap<String, u64>, after: &BTreeMap<String, u64>, node: &str) -> u64 {
+    let [before, after] = [before, after].map(|it| it.get(node).copied().unwrap_or(0));
+    after.saturating_sub(before)
 }
 
 fn label(from: &Pod, to: &Pod) -> String {
