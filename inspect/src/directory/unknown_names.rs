@@ -184,7 +184,7 @@ impl Directory {
         all
     }
 
-    /// Returns the node that a router's `options:chassis` has the name or the `system-id` of.
+    /// Returns the node that `options:chassis` pins a router to, by its name or `system-id`.
     pub(super) fn pinned_node(&self, router: &LogicalRouter) -> Option<NodeName> {
         let name = router.options.get("chassis")?.as_str();
         if self.node_addresses.contains_key(name) {
