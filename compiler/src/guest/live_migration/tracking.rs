@@ -19,6 +19,7 @@ use crate::network::unit::draft::{Draft, physical_flow, tunnel_address};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::output::physical::{forget_ingress_port, set_flag, set_tunnel};
+use crate::pipeline::ct_state::{ESTABLISHED, REPLY, TRACKED};
 use crate::pipeline::register::{COPIED, FLAGS, INPORT, NATTED, OUTPORT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, PortKey, priority, table};
@@ -58,6 +59,7 @@ pub(crate) fn compile(
             resubmit(table::COPY),
         ]);
         let mark = set_flag(Field::Reg(FLAGS), COPIED);
+        let known = TRACKED | ESTABLISHED;
         let (sent, received) = (Stage::LsInArpRsp, Stage::LsOutCheckPortSec);
         for (stage, register, priority) in [
             (sent, INPORT, priority::COPY_SENT),
@@ -66,7 +68,7 @@ pub(crate) fn compile(
             // The target could not repeat the translation of a load balancer.
             let matches = of_port(register)
                 .masked(Field::Reg(FLAGS), 0u8, COPIED)
-                .masked(Field::CtState, ESTABLISHED | direction, ESTABLISHED | REPLY)
+                .masked(Field::CtState, known | direction, known | REPLY)
                 .masked(Field::CtMark, 0u8, NATTED);
             let actions = vec![copy.clone(), mark.clone(), resubmit(stage.table())];
             let flow = physical_flow(stage.table(), priority, matches, actions);
@@ -86,8 +88,3 @@ pub(crate) fn compile(
         }
     }
 }
-
-/// The bits `trk` and `est` of `ct_state`.
-const ESTABLISHED: u32 = 1 << 5 | 1 << 1;
-/// The bit `rpl` of `ct_state`.
-const REPLY: u32 = 1 << 3;

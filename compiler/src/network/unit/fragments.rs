@@ -27,6 +27,7 @@ use super::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit};
 use crate::output::physical::{families, set_bits, set_flag};
+use crate::pipeline::ct_state::INVALID;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
 
@@ -127,5 +128,3 @@ const COPY: u32 = 1 << 31;
 /// Bits of `ip_frag`: any fragment, and any but the first.
 const ANY: u8 = 1;
 const LATER: u8 = 2;
-/// The bit of `ct_state` for an invalid packet.
-const INVALID: u32 = 1 << 4;

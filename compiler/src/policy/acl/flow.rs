@@ -52,6 +52,7 @@ use crate::network::unit::fragments::Reassembly;
 use crate::output::compilation::MAX_PARTS;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::physical::families;
+use crate::pipeline::ct_state::TRACKED;
 use crate::pipeline::register::access::{LABEL, is_tracked, is_untracked, needs_tracking};
 use crate::pipeline::register::mode;
 use crate::pipeline::stage::Stage;
@@ -289,6 +290,3 @@ fn add_parts(
 trait AddFlow: FnMut(Stage, u16, Expr, Vec<Action>) {}
 
 impl<F: FnMut(Stage, u16, Expr, Vec<Action>)> AddFlow for F {}
-
-/// The bit of `ct_state` for a tracked packet.
-const TRACKED: u32 = 1 << 5;

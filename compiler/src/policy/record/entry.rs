@@ -22,7 +22,7 @@ use crate::network::node::Ofport;
 use crate::network::unit::draft::physical_flow;
 use crate::output::physical::{address_bits, families};
 use crate::pipeline::register::{self, FLAGS, OFPORT, ORIGIN, SENDER};
-use crate::pipeline::{priority, table};
+use crate::pipeline::{ct_state, priority, table};
 use crate::punts::packet::{Ethernet, IP4, IP6};
 
 impl Pattern {
@@ -250,4 +250,4 @@ fn service(matches: &Match, is_ipv6: bool, protocol: Transport) -> Option<Socket
 /// The upper half of an entry's cookie.
 const COOKIE: u64 = u64::from_be_bytes(*b"seen\0\0\0\0");
 /// Bits of `ct_state` for the first packet of a tracked connection.
-pub(super) const NEW: u32 = 1 << 5 | 1;
+pub(super) const NEW: u128 = ct_state::TRACKED | ct_state::NEW;

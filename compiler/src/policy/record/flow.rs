@@ -23,6 +23,7 @@ use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::output::physical::set_bits;
+use crate::pipeline::ct_state::{DNAT, ESTABLISHED, TRACKED};
 use crate::pipeline::register::{FLAGS, OPENS, POINT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{TableId, priority, table};
@@ -66,7 +67,8 @@ fn everywhere(add: &mut impl FnMut(TableId, u16, Match, Vec<Action>)) {
     ignore(priority::NOT_RECORDED, of_controller);
     let multicast = Match::new().masked(Field::EthDst, MULTICAST, MULTICAST);
     ignore(priority::NOT_RECORDED, multicast);
-    let known = Match::new().masked(Field::CtState, ESTABLISHED, ESTABLISHED);
+    let state = TRACKED | ESTABLISHED;
+    let known = Match::new().masked(Field::CtState, state, state);
     ignore(priority::KNOWN_DATAGRAM, known);
 
     let mut count = |priority, matches| {
@@ -186,6 +188,3 @@ const LATER: u8 = 1 << 1;
 /// Bits of `tcp_flags`.
 const SYN: u16 = 1 << 1;
 const ACK: u16 = 1 << 4;
-/// Bits of `ct_state`: a tracked connection that has had a reply, and a translated destination.
-const ESTABLISHED: u32 = 1 << 5 | 1 << 1;
-const DNAT: u32 = 1 << 7;

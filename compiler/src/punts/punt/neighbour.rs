@@ -13,11 +13,11 @@ use weft_expr::{Part, Symbol};
 
 use super::{Opcode, Request};
 use crate::output::lowering::{resubmit, subfield};
+use crate::pipeline::ct_state::{DNAT, REPLY};
 use crate::pipeline::register::{NEIGHBOURS_SWITCH, balancing};
 use crate::pipeline::table;
 use crate::punts::packet::Ethernet;
 use crate::punts::packet::kind::Kind;
-use crate::routing::nat::flow::{DNAT, REPLY};
 
 /// An address on a switch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

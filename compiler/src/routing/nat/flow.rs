@@ -46,6 +46,7 @@ use crate::output::expression::{
     ct_commit, ct_nat, destination_field, destined_to, sent_from, source_field,
 };
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
+use crate::pipeline::ct_state::{DNAT, REPLY};
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::{is_answer, is_stateless};
 use crate::pipeline::stage::Stage;
@@ -393,11 +394,6 @@ fn answer_as(
 /// equal.
 const FIRST_CONDITIONAL: u16 = 260;
 const LAST_CONDITIONAL: u16 = 65_000;
-
-/// The bit of `ct_state` for a reply. Untracked packets do not have it.
-pub(crate) const REPLY: u128 = 1 << 3;
-/// The bit of `ct_state` for a translated destination.
-pub(crate) const DNAT: u128 = 1 << 7;
 
 /// Message about a router that needs connection tracking, but is on every node.
 pub(crate) const EVERYWHERE: &str = "the router is on every node, but only a router on a single node can translate; name that node in its options:chassis, or in gateway_chassis of one of its ports";

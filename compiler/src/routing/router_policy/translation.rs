@@ -40,6 +40,7 @@ use crate::output::lowering::{self, resubmit};
 use crate::output::physical::{
     ethernet_type, forget_ingress_port, from_address, to_address, to_tunnel_address,
 };
+use crate::pipeline::ct_state::{INVALID, REPLY, TRACKED};
 use crate::pipeline::register::OFPORT;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, GroupId, TUNNEL_OFPORT, TableId, priority, table, zone};
@@ -184,8 +185,3 @@ fn track(address: IpAddr, source: Option<IpAddr>) -> OfAction {
     let zone = zone::of_egress(tag(address));
     lowering::nat(NatSide::Source, (source, None), zone, table::TRANSLATED)
 }
-
-/// Bits of `ct_state`.
-const REPLY: u32 = 1 << 3;
-const INVALID: u32 = 1 << 4;
-const TRACKED: u32 = 1 << 5;

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use weft_expr::{Backend, Field, NatSide, Packet, Symbol};
 
 use crate::output::physical::address_bits;
+use crate::pipeline::ct_state::{DNAT, ESTABLISHED, NEW, RELATED, REPLY, SNAT, TRACKED};
 
 /// Tracked connections.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -329,11 +330,3 @@ impl Headers {
 const BLOCKED: u128 = 1;
 /// Names of the bits of `ct_state`, the lowest first.
 const FLAGS: [&str; 8] = ["new", "est", "rel", "rpl", "inv", "trk", "snat", "dnat"];
-/// Bits of `ct_state` (ovs-fields(7)).
-const NEW: u128 = 1;
-const ESTABLISHED: u128 = 1 << 1;
-const RELATED: u128 = 1 << 2;
-const REPLY: u128 = 1 << 3;
-const TRACKED: u128 = 1 << 5;
-const SNAT: u128 = 1 << 6;
-const DNAT: u128 = 1 << 7;

@@ -27,8 +27,7 @@ use std::sync::Arc;
 
 use openflow_rs::{Action as OfAction, Controller, Field, Flow, Match};
 
-use super::TRACKED;
-use super::reply::{INVALID, REPLY, in_mode, set_mode, store_label};
+use super::reply::{KNOWN_REPLY, in_mode, set_mode, store_label};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::Place;
 use crate::network::node::Ofport;
@@ -37,6 +36,7 @@ use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::output::physical::from_address;
+use crate::pipeline::ct_state::{INVALID, NEW, TRACKED};
 use crate::pipeline::priority;
 use crate::pipeline::register::{BLOCKED, NATTED, mode};
 use crate::pipeline::stage::Stage;
@@ -95,7 +95,7 @@ pub(super) fn compile(
 fn copy_answers(port: SendingPort, ofport: Ofport, server: IpAddr) -> [Flow; 2] {
     let from_server = from_address(port.received(), server);
     let reply = in_mode(from_server, 0, mode::COPIED)
-        .masked(Field::CtState, REPLY, REPLY | INVALID)
+        .masked(Field::CtState, KNOWN_REPLY, KNOWN_REPLY | INVALID)
         .masked(Field::CtMark, NATTED, NATTED | BLOCKED);
     let table = Stage::LsOutPoliced.table();
     [(TCP, Field::TcpSrc), (UDP, Field::UdpSrc)].map(|(protocol, source)| {
@@ -139,8 +139,6 @@ fn hold(sent: Match, ofport: Ofport) -> Flow {
     )
 }
 
-/// The bit of `ct_state` for a packet of a connection that has had no reply.
-const NEW: u32 = 1;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const DNS_PORT: u16 = 53;

@@ -37,13 +37,13 @@ use openflow_rs::{Action as OfAction, Ct, Field, Flow, Match, Subfield};
 use weft_expr::Symbol;
 use weft_schema::internal::domain_name::LABEL_BIT;
 
-use super::TRACKED;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit, subfield, with_free_port};
 use crate::policy::acl::step::{Step, Tier};
 
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::physical::set_bits;
+use crate::pipeline::ct_state::{ESTABLISHED, INVALID, RELATED, REPLY, TRACKED};
 use crate::pipeline::register::access::LABEL;
 use crate::pipeline::register::{self, BLOCKED, NATTED, generation, mode};
 use crate::pipeline::stage::Stage;
@@ -87,7 +87,7 @@ fn find_outdated(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), stage
         // In the userspace datapath, later fragments have no ports.
         let reply = outdated(begin().exact(Field::EthType, family))
             .exact(Field::IpFrag, 0u8)
-            .masked(Field::CtState, REPLY, REPLY | INVALID)
+            .masked(Field::CtState, KNOWN_REPLY, KNOWN_REPLY | INVALID)
             .masked(Field::CtMark, generation::PRESENT, generation::PRESENT);
         let at_client = match stage {
             Stage::LsOutAcl => mode::AT_CLIENT,
@@ -175,16 +175,12 @@ fn store(
         Vec::from_iter(fields.map(|(field, label)| OfAction::copy(field, label)))
     };
     let mut cases = Vec::new();
-    let mut case = |rank, matches: Match, reply: u32, label| {
-        let matches = matches.masked(
-            Field::CtState,
-            TRACKED | reply,
-            TRACKED | RELATED | REPLY_BIT,
-        );
+    let mut case = |rank, matches: Match, reply: u128, label| {
+        let matches = matches.masked(Field::CtState, TRACKED | reply, TRACKED | RELATED | REPLY);
         cases.push((rank, outdated(matches), reply == 0, label));
     };
     if headers.ports.is_none() {
-        case(0, headers.matches(), REPLY_BIT, Vec::new());
+        case(0, headers.matches(), REPLY, Vec::new());
         let label = match stage {
             Stage::LsOutStateful => of_client(&mut identity()),
             _ => Vec::new(),
@@ -207,9 +203,8 @@ fn store(
         let state = matches
             .get(Field::CtState)
             .map_or((0, 0), |it| (it.value, it.mask));
-        let established = u128::from(ESTABLISHED);
         let denied = Step::Denied.limit(matches);
-        let denied = denied.masked(Field::CtState, state.0 | established, state.1 | established);
+        let denied = denied.masked(Field::CtState, state.0 | ESTABLISHED, state.1 | ESTABLISHED);
         let block = vec![OfAction::Ct(commit(BLOCKED, &label))];
         add(own, priority::STORE_DENIED + rank, denied, block);
     }
@@ -223,7 +218,7 @@ pub(super) fn store_label(sent: Match) -> Flow {
         subfield(Symbol::CtAclLabel.whole()),
     );
     let matches = outdated(sent)
-        .masked(Field::CtState, TRACKED, TRACKED | RELATED | REPLY_BIT)
+        .masked(Field::CtState, TRACKED, TRACKED | RELATED | REPLY)
         .masked(Field::CtMark, 0u32, NATTED)
         .masked(register.field, LABEL_BIT, LABEL_BIT);
     let stage = Stage::LsInStateful;
@@ -345,10 +340,5 @@ pub(super) fn set_mode(set: u32, clear: u32) -> OfAction {
     set_bits(Field::Reg(0), set, set | clear)
 }
 
-/// Bits of `ct_state`.
-const ESTABLISHED: u32 = 1 << 1;
-const RELATED: u32 = 1 << 2;
-const REPLY_BIT: u32 = 1 << 3;
-pub(super) const INVALID: u32 = 1 << 4;
 /// The state of a reply of a known connection.
-pub(super) const REPLY: u32 = TRACKED | ESTABLISHED | REPLY_BIT;
+pub(super) const KNOWN_REPLY: u128 = TRACKED | ESTABLISHED | REPLY;

@@ -15,6 +15,7 @@ use crate::cells::cell::Reader;
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
+use crate::pipeline::ct_state::ESTABLISHED;
 use crate::pipeline::{priority, table};
 use crate::policy::acl::model::{Acl, Term};
 use crate::policy::acl::step::Step;
@@ -57,5 +58,3 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope, acl: &Acl) {
 
 /// The register with `Sample.metadata`, which is unique.
 const POINT: Field = Field::Reg(3);
-/// The bit of `ct_state` for a connection that has had a reply.
-const ESTABLISHED: u32 = 1 << 1;

@@ -35,7 +35,7 @@ use crate::output::lowering::{look_up, port_zone, resubmit, subfield, track};
 use crate::output::physical::{set_bits, set_flag};
 use crate::pipeline::register::{self, BLOCKED, ENDED, NATTED, access};
 use crate::pipeline::stage::Stage;
-use crate::pipeline::{Cookie, TableId, priority, table};
+use crate::pipeline::{Cookie, TableId, ct_state, priority, table};
 use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows for both address families. They are the same for all load balancers.
@@ -240,7 +240,7 @@ pub(crate) const RST: u16 = 1 << 2;
 pub(crate) const ACK: u16 = 1 << 4;
 /// Bits of `ct_state` for tracked packets: a reply, a new connection, a known connection, and an
 /// error about one.
-const REPLY: u32 = 1 << 5 | 1 << 3;
-const NEW: u32 = 1 << 5 | 1;
-const ESTABLISHED: u32 = 1 << 5 | 1 << 1;
-const RELATED: u32 = 1 << 5 | 1 << 2;
+const REPLY: u128 = ct_state::TRACKED | ct_state::REPLY;
+const NEW: u128 = ct_state::TRACKED | ct_state::NEW;
+const ESTABLISHED: u128 = ct_state::TRACKED | ct_state::ESTABLISHED;
+const RELATED: u128 = ct_state::TRACKED | ct_state::RELATED;

@@ -18,6 +18,7 @@ use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit, subfield, with_free_port};
 use crate::output::physical::ethernet_type;
+use crate::pipeline::ct_state::TRACKED;
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::SET;
 use crate::pipeline::stage::Stage;
@@ -39,6 +40,7 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope, address: &VirtualAddress
     add(priority::NO_BALANCERS, without_set, vec![onwards()]);
     let ports = address.endpoints.iter().map(|it| it.port.unwrap_or(own));
     for port in BTreeSet::from_iter(ports) {
+        // Packets to a virtual address are tracked already.
         let datagrams = Match::new()
             .masked(Field::CtState, 0u8, TRACKED)
             .exact(Field::EthType, family)
@@ -54,7 +56,5 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope, address: &VirtualAddress
     }
 }
 
-/// The bit `trk` of `ct_state`. Packets to a virtual address have it.
-const TRACKED: u8 = 1 << 5;
 /// The bit of `ip_frag` that all fragments have.
 const ANY_FRAGMENT: u8 = 1;
