@@ -21,12 +21,8 @@ pub(crate) fn nodes(certificates: &Certificates, nodes: &NodesCertificates) -> R
 
 /// Returns `None` unless the key, the certificate and the CA are all given.
 fn load(certificates: &Certificates, ca: Option<&PathBuf>) -> Result<Option<Tls>> {
-    let Certificates {
-        private_key,
-        certificate,
-        ..
-    } = certificates;
-    let (Some(private_key), Some(certificate), Some(ca)) = (private_key, certificate, ca) else {
+    let own = (&certificates.private_key, &certificates.certificate);
+    let ((Some(private_key), Some(certificate)), Some(ca)) = (own, ca) else {
         return Ok(None);
     };
     let files = TlsFiles {

@@ -58,9 +58,7 @@ pub(crate) struct Check {
 
 /// Runs the command, and returns its exit status.
 pub(crate) fn main(arguments: &Check) -> Result<ExitCode> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = inspect::runtime()?;
     let answer = match runtime.block_on(read::cluster(arguments)) {
         Ok(cluster) => answer::of_cluster(&cluster, &arguments.set.iter().cloned().collect()),
         Err(error) => Answer::unknown(&in_one_line(&error)),

@@ -237,13 +237,7 @@ async fn names(
 /// The database that the incomplete command line, or else the environment, names.
 fn database(words: &[OsString]) -> Option<Database> {
     let parser = Database::augment_args(clap::Command::new("weft")).no_binary_name(true);
-    let flags = parser.get_arguments().flat_map(|option| {
-        [
-            option.get_long().map(|long| format!("--{long}")),
-            option.get_short().map(|short| format!("-{short}")),
-        ]
-    });
-    let flags: Vec<String> = flags.flatten().collect();
+    let flags = Vec::from_iter(parser.get_arguments().flat_map(nbctl::flags));
     let is_flag = |word: &str| flags.iter().any(|flag| flag == word);
     let own = words.windows(2).filter_map(|pair| {
         let (previous, word) = (pair[0].to_str()?, pair[1].to_str()?);

@@ -26,7 +26,7 @@ use weft_stream::internal::Remotes;
 
 use crate::arguments::DEFAULT_CONNECT;
 use crate::arguments::inspect::{Family, Inspect, Relay, Trace};
-use crate::arguments::target::{Common, Target};
+use crate::arguments::target::Target;
 use crate::terminal::{self, Colour, in_one_line};
 use crate::{kubectl, network, status};
 use replicas::{Replicas, TooOld};
@@ -41,10 +41,14 @@ pub(crate) struct Plugin<'a> {
 
 /// Runs a command, and returns its exit status.
 pub(crate) fn main(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<ExitCode> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    Ok(ExitCode::from(runtime.block_on(run(command, plugin))? as u8))
+    let exit = runtime()?.block_on(run(command, plugin))?;
+    Ok(ExitCode::from(exit as u8))
+}
+
+/// Returns the runtime of a command that only asks and prints. It has one thread.
+pub(crate) fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().build()
 }
 
 async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
@@ -107,7 +111,7 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
         Inspect::Trace(it) if it.svg && answer.exit != Exit::Usage => {
             terminal::write_stdout(&snapshot.picture(&answer))?
         }
-        _ => print(&answer, common)?,
+        _ => print_as(&answer, common.json)?,
     }
     Ok(if is_report { Exit::Fine } else { answer.exit })
 }
@@ -132,21 +136,12 @@ async fn ask(socket: &Path, query: &Query) -> Result<Facts> {
 async fn relay(arguments: &Relay) -> Result<()> {
     let socket = arguments.target.socket();
     let lines = arguments.query.is_none().then(|| std::io::stdin().lines());
-    for query in arguments
-        .query
-        .clone()
-        .map(Ok)
-        .into_iter()
-        .chain(lines.into_iter().flatten())
-    {
+    let given = arguments.query.clone().map(Ok).into_iter();
+    for query in given.chain(lines.into_iter().flatten()) {
         let reply = weft_replica::ask(&socket, &query?).await;
         terminal::write_stdout(&reply.with_context(|| status::no_answer(&socket))?)?;
     }
     Ok(())
-}
-
-fn print(answer: &Answer, common: &Common) -> std::io::Result<()> {
-    print_as(answer, common.json)
 }
 
 /// Prints an answer as JSON, or as text for the terminal.

@@ -34,7 +34,7 @@ use crate::{
     nb::{self, with_hint},
     terminal,
 };
-pub(crate) use arguments::{Invocation, command_first};
+pub(crate) use arguments::{Invocation, command_first, flags};
 use call::Call;
 use need::Need;
 use rows::Rows;

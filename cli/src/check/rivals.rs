@@ -74,20 +74,19 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
 /// `old` is the value of `migrateFrom`.
 fn check_migration(cluster: &Cluster, old: &str, has_proxy: bool, report: &mut Report) {
     let networks = parse(old);
-    // Once weft is installed, pods may have its addresses.
-    let mut pods = cluster.pods.iter().filter(|_| !cluster.has_weft());
-    let outside = pods.find_map(|pod| {
+    let outside = cluster.pods.iter().find_map(|pod| {
         let addresses = items(pod, "/status/podIPs").iter();
         let mut addresses = addresses.filter_map(|it| text(it, "/ip").parse::<IpAddr>().ok());
         let address = addresses.find(|at| !networks.iter().any(|it| it.contains(at)))?;
         Some((text(pod, "/metadata/namespace"), name(pod), address))
     });
     match outside {
+        // Once weft is installed, pods may have its addresses.
+        _ if cluster.has_weft() => {}
         Some((namespace, pod, address)) => report.problem(
             &format!("migrateFrom, {old}, lacks {address} of the pod {namespace}/{pod}."),
             &["Set config.migrateFrom to all networks of the present pods."],
         ),
-        None if cluster.has_weft() => {}
         None if cluster.pods.is_empty() => report.warning(
             &format!("Not known whether {old} is the old pod network: no running pod was seen."),
             &["Compare it with the settings of that network."],

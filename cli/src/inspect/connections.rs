@@ -15,7 +15,7 @@ use weft_inspect::{Answer, Exit, Query};
 use weft_untrusted::printable;
 
 use super::source::Source;
-use super::{Plugin, now_ms, print};
+use super::{Plugin, now_ms, print_as};
 use crate::arguments::connections as arguments;
 use crate::arguments::target::{Common, Target};
 use crate::terminal::in_one_line;
@@ -46,7 +46,7 @@ pub(super) async fn run(
     };
     let answer = answer.await;
     match answer.unwrap_or_else(|error| Some(Answer::unknown(&in_one_line(&error)))) {
-        Some(answer) => Ok(print(&answer, &given.common).map(|()| answer.exit)?),
+        Some(answer) => Ok(print_as(&answer, given.common.json).map(|()| answer.exit)?),
         None => Ok(Exit::Fine),
     }
 }

@@ -21,7 +21,7 @@ use weft_inspect::{Answer, Exit, Query};
 
 use self::probes::doctor;
 use super::source::Source;
-use super::{Plugin, now_ms, print};
+use super::{Plugin, now_ms, print_as};
 use crate::arguments::exam::Examine;
 use crate::arguments::target::Target;
 use crate::terminal::in_one_line;
@@ -43,7 +43,7 @@ pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result
     ) {
         (true, true) => terminal::write_stderr(&answer.json()),
         (true, false) => terminal::write_stderr(&answer.text(Layout::default())),
-        (false, _) => print(&answer, common)?,
+        (false, _) => print_as(&answer, common.json)?,
     }
     Ok(answer.exit)
 }

@@ -64,11 +64,8 @@ pub(crate) fn of_demo() -> Result<(String, impl FnOnce(PathBuf) -> Result<()> + 
     listener.set_nonblocking(true)?;
     let access = Access::new(listener.local_addr()?.port());
     Ok((access.url(), move |socket| {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        runtime
-            .block_on(async { serve(listener.try_into()?, &access, &Source::Here(socket)).await })
+        let served = async { serve(listener.try_into()?, &access, &Source::Here(socket)).await };
+        super::runtime()?.block_on(served)
     }))
 }
 

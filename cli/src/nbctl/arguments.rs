@@ -154,15 +154,8 @@ fn position_of_command(words: &[OsString], weft: &clap::Command) -> Option<usize
         let options = weft.get_arguments().chain(command.get_arguments());
         let mut options = options.filter(|option| option.get_action().takes_values());
         options.any(|option| {
-            option
-                .get_num_args()
-                .is_none_or(|count| count.takes_values())
-                && (option
-                    .get_long()
-                    .is_some_and(|long| *word == *format!("--{long}"))
-                    || option
-                        .get_short()
-                        .is_some_and(|short| *word == *format!("-{short}")))
+            let count = option.get_num_args();
+            count.is_none_or(|it| it.takes_values()) && flags(option).any(|it| *word == *it)
         })
     };
     for at in 2..words.len() {
@@ -177,6 +170,13 @@ fn position_of_command(words: &[OsString], weft: &clap::Command) -> Option<usize
         }
     }
     None
+}
+
+/// Returns the words that name an option, such as `--timeout` and `-t`.
+pub(crate) fn flags(option: &Arg) -> impl Iterator<Item = String> {
+    let long = option.get_long().map(|long| format!("--{long}"));
+    let short = option.get_short().map(|short| format!("-{short}"));
+    long.into_iter().chain(short)
 }
 
 fn find(name: &str) -> Option<&'static Command> {
