@@ -100,6 +100,7 @@ pub(crate) use objects::annotations::{HEALTH_CHECKS, MULTICAST, NETWORK_STATUS};
 pub use objects::foreign::{ForeignKind, ForeignPolicy};
 pub use objects::id::PolicyKind;
 pub use objects::names::{is_label, is_subdomain};
+pub(crate) use objects::object::reference_of;
 pub use objects::object::{ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Pod};
 pub(crate) use resource::Resource;
 pub(crate) use row::{Delta, Row};

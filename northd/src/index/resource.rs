@@ -9,11 +9,13 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
+use serde_json::Value;
 use weft_schema::internal::kinds::{CustomKind, Scope};
 
 use self::dispatch::Content;
 use super::objects::foreign::ForeignPolicy;
-use super::objects::object::{ClusterPolicy, NetworkDefinition, Pod, namespace_of};
+use super::objects::object::{ClusterPolicy, NetworkDefinition, Pod, namespace_of, reference_of};
 use crate::diagnostic::ObjectRef;
 
 /// An object that the index accepts.
@@ -49,6 +51,14 @@ pub struct Custom {
     content: Content,
 }
 
+/// An object of a custom resource as a file or a list has it, before its `spec` is parsed.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Body {
+    pub(crate) metadata: ObjectMeta,
+    pub(crate) spec: Value,
+}
+
 impl Custom {
     fn reference(&self) -> ObjectRef {
         let namespace = match self.kind.scope() {
@@ -75,18 +85,9 @@ impl Resource {
             Self::Namespace(namespace) => ObjectRef::namespace(&name(&namespace.metadata)),
             Self::Pod(pod) => ObjectRef::pod(&pod.namespace, &pod.name),
             Self::Node(node) => ObjectRef::node(&name(&node.metadata)),
-            Self::Service(object) => {
-                let namespace = namespace_of(&object.metadata);
-                ObjectRef::service(namespace, &name(&object.metadata))
-            }
-            Self::EndpointSlice(object) => {
-                let namespace = namespace_of(&object.metadata);
-                ObjectRef::endpoint_slice(namespace, &name(&object.metadata))
-            }
-            Self::NetworkPolicy(object) => {
-                let namespace = namespace_of(&object.metadata);
-                ObjectRef::network_policy(namespace, &name(&object.metadata))
-            }
+            Self::Service(it) => reference_of("Service", &it.metadata),
+            Self::EndpointSlice(it) => reference_of("EndpointSlice", &it.metadata),
+            Self::NetworkPolicy(it) => reference_of("NetworkPolicy", &it.metadata),
             Self::ClusterPolicy(object) => {
                 ObjectRef::cluster_policy(object.kind.name(), &name(&object.metadata))
             }

@@ -6,18 +6,17 @@
 use std::time::Duration;
 
 use futures::future::{try_join, try_join_all};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ListMeta, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use kube::Client;
 use kube::api::ListParams;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use weft_schema::internal::kinds::{BuiltInKind, Kind, KindId};
 use weft_schema::internal::settings::Features;
 
 use super::pod::SparsePod;
 use super::watch::PODS;
-use crate::index::Resource;
+use crate::index::resource::{Body, Resource};
 use crate::inventory::Inventory;
 use crate::inventory::workload::{self, Written};
 
@@ -62,13 +61,8 @@ async fn objects(client: &Client, kind: &'static Kind) -> Result<Vec<Resource>, 
                 }
                 BuiltInKind::Service => list(client, path, all, Resource::Service).await,
                 BuiltInKind::EndpointSlice => {
-                    list(
-                        client,
-                        path,
-                        all.labels(NOT_DERIVED),
-                        Resource::EndpointSlice,
-                    )
-                    .await
+                    let own = all.labels(NOT_DERIVED);
+                    list(client, path, own, Resource::EndpointSlice).await
                 }
                 BuiltInKind::NetworkPolicy => {
                     list(client, path, all, Resource::NetworkPolicy).await
@@ -124,13 +118,6 @@ struct Page<T> {
     items: Option<Vec<T>>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Body {
-    metadata: ObjectMeta,
-    spec: Value,
-}
-
 /// Selects the slices that do not follow from selectors. A preview derives the others from the
 /// pods.
 const NOT_DERIVED: &str = "endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io";
@@ -141,7 +128,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -70,18 +70,13 @@ pub(crate) fn read(directory: &Path, writers: &Writers) -> Result<Files, FilesEr
         if !is_manifest || is_hidden || path.is_dir() {
             continue;
         }
-        match writers.read(&path) {
+        let contents = match writers.read(&path) {
             // The file was removed after the directory was listed.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => {
-                files.insert(path.into(), Some(Err(error.to_string())));
-            }
-            Ok(bytes) => {
-                let read = |bytes| weft_files::text(bytes).map_err(|error| error.to_string());
-                let text = bytes.map(read);
-                files.insert(path.into(), text);
-            }
-        }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => Some(Err(error.to_string())),
+            Ok(bytes) => bytes.map(|it| weft_files::text(it).map_err(|error| error.to_string())),
+        };
+        files.insert(path.into(), contents);
     }
     Ok(files)
 }

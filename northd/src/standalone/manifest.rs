@@ -18,12 +18,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use weft_files::Writers;
 use weft_schema::internal::kinds::{CustomKind, Kind, Scope};
 
-use self::parse::{Repository, parse};
+use self::parse::{DEPLOYMENT, Repository, parse};
 use super::files::{self, Files, FilesError};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{
     ADDRESSES, HEALTH_CHECKS, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, ROUTER,
-    Resource, SUBNETS, is_label, is_subdomain,
+    Resource, SUBNETS, is_label, is_subdomain, reference_of,
 };
 
 /// A value with the file that it came from.
@@ -113,21 +113,8 @@ impl Manifest {
     fn reference(&self) -> ObjectRef {
         match self {
             Manifest::Object(object) => object.reference(),
-            Manifest::Deployment(deployment) => deployment_reference(deployment),
+            Manifest::Deployment(deployment) => reference_of(DEPLOYMENT, &deployment.metadata),
         }
-    }
-}
-
-fn deployment_reference(deployment: &Deployment) -> ObjectRef {
-    let metadata = &deployment.metadata;
-    ObjectRef {
-        kind: "Deployment".into(),
-        namespace: metadata
-            .namespace
-            .clone()
-            .unwrap_or_else(|| "default".into()),
-        name: metadata.name.clone().unwrap_or_default(),
-        ..ObjectRef::default()
     }
 }
 
@@ -148,7 +135,7 @@ impl Manifests {
             }
             changed = true;
             self.parse_count = self.parse_count.saturating_add(1);
-            let mut parsed = parse(path, contents.clone());
+            let mut parsed = parse(path, contents.clone(), None);
             if let Some(before) = before.filter(|_| !parsed.problems.is_empty()) {
                 parsed.fall_back_to(before);
             }
@@ -239,16 +226,13 @@ impl Collected {
                 let kind = object.reference().kind;
                 (kind, annotations, "metadata.annotations", known)
             }
-            Manifest::Deployment(object) => (
-                "Pod".to_owned(),
-                object
-                    .spec
-                    .as_ref()
-                    .and_then(|spec| spec.template.metadata.as_ref())
-                    .and_then(|metadata| metadata.annotations.as_ref()),
-                "spec.template.metadata.annotations",
-                &[ADDRESSES, MAC],
-            ),
+            Manifest::Deployment(object) => {
+                let spec = object.spec.as_ref();
+                let of_pods =
+                    spec.and_then(|it| it.template.metadata.as_ref()?.annotations.as_ref());
+                let field = "spec.template.metadata.annotations";
+                ("Pod".to_owned(), of_pods, field, &[ADDRESSES, MAC])
+            }
         };
         for key in annotations.into_iter().flat_map(BTreeMap::keys) {
             if key.starts_with(PREFIX) && !known.contains(&key.as_str()) {
@@ -258,34 +242,26 @@ impl Collected {
                     [first @ .., last] => format!("{} and {last}", first.join(", ")),
                 };
                 let message = format!("is unknown, so it is ignored; a {kind} can have {known}");
-                self.problem(
-                    file,
-                    &manifest.reference(),
-                    &format!("{field}[{key}]"),
-                    message,
-                );
+                let field = format!("{field}[{key}]");
+                self.problem(file, &manifest.reference(), &field, message);
             }
         }
     }
 
     /// Adds an object, unless its name is invalid or already in use.
     fn add(&mut self, file: &Arc<Path>, object: Resource) {
-        let reference = object.reference();
-        if !self.has_good_name(file, &reference) || !self.is_first(file, &reference) {
-            return;
+        if self.admits(file, &object.reference()) {
+            self.objects.push(Sourced {
+                file: Arc::clone(file),
+                value: object,
+            });
         }
-        self.objects.push(Sourced {
-            file: Arc::clone(file),
-            value: object,
-        });
     }
 
     fn add_deployment(&mut self, file: &Arc<Path>, deployment: &Deployment) {
-        let reference = deployment_reference(deployment);
-        let ObjectRef {
-            namespace, name, ..
-        } = &reference;
-        if !self.has_good_name(file, &reference) || !self.is_first(file, &reference) {
+        let reference = reference_of(DEPLOYMENT, &deployment.metadata);
+        let (namespace, name) = (&reference.namespace, &reference.name);
+        if !self.admits(file, &reference) {
             return;
         }
         let Some(spec) = &deployment.spec else {
@@ -321,46 +297,16 @@ impl Collected {
         }
     }
 
-    fn has_good_name(&mut self, file: &Arc<Path>, reference: &ObjectRef) -> bool {
-        let rule = "lower case letters, digits and '-', a letter or digit at either end";
-        let is_namespaced =
-            Kind::named(&reference.kind).is_none_or(|it| it.scope == Scope::Namespaced);
-        let is_short = matches!(reference.kind.as_str(), "Namespace" | "Service");
-        let (field, name, is_good, rule) = if is_namespaced && !is_label(&reference.namespace) {
-            (
-                "metadata.namespace",
-                &reference.namespace,
-                false,
-                format!("at most 63 {rule}"),
-            )
-        } else if is_short {
-            (
-                "metadata.name",
-                &reference.name,
-                is_label(&reference.name),
-                format!("at most 63 {rule}"),
-            )
-        } else {
-            let rule = "at most 253 lower case letters, digits, '-' and '.', a letter or digit at either end of each part";
-            (
-                "metadata.name",
-                &reference.name,
-                is_subdomain(&reference.name),
-                rule.to_owned(),
-            )
-        };
-        if !is_good {
-            let message = if name.is_empty() {
-                "is missing".to_owned()
-            } else {
-                format!("\"{name}\" is not a valid name; use {rule}")
+    /// Returns whether the name of an object is valid and not in use yet. Reports it otherwise.
+    fn admits(&mut self, file: &Arc<Path>, reference: &ObjectRef) -> bool {
+        if let Some((field, name, rule)) = invalid_name(reference) {
+            let message = match name {
+                "" => "is missing".to_owned(),
+                name => format!("\"{name}\" is not a valid name; use {rule}"),
             };
             self.problem(file, reference, field, message);
+            return false;
         }
-        is_good
-    }
-
-    fn is_first(&mut self, file: &Arc<Path>, reference: &ObjectRef) -> bool {
         let Some(other) = self.seen.get(reference).cloned() else {
             self.seen.insert(reference.clone(), Arc::clone(file));
             return true;
@@ -371,6 +317,22 @@ impl Collected {
         );
         self.problem(file, reference, "", message);
         false
+    }
+}
+
+/// Returns the field with an invalid name of an object, that name, and the rule that it breaks.
+fn invalid_name(reference: &ObjectRef) -> Option<(&str, &str, &str)> {
+    const LABEL: &str =
+        "at most 63 lower case letters, digits and '-', a letter or digit at either end";
+    const SUBDOMAIN: &str = "at most 253 lower case letters, digits, '-' and '.', a letter or digit at either end of each part";
+    let (namespace, name) = (reference.namespace.as_str(), reference.name.as_str());
+    let is_namespaced = Kind::named(&reference.kind).is_none_or(|it| it.scope == Scope::Namespaced);
+    if is_namespaced && !is_label(namespace) {
+        return Some(("metadata.namespace", namespace, LABEL));
+    }
+    match reference.kind.as_str() {
+        "Namespace" | "Service" => (!is_label(name)).then_some(("metadata.name", name, LABEL)),
+        _ => (!is_subdomain(name)).then_some(("metadata.name", name, SUBDOMAIN)),
     }
 }
 

@@ -45,40 +45,25 @@ impl Placement {
         for pod in pods {
             let name = (Arc::clone(&pod.namespace), Arc::clone(&pod.name));
             present.insert(name.clone());
-            let fixed = pod.node.clone();
-            let kept = || {
-                self.chosen
-                    .get(&name)
-                    .filter(|node| nodes.contains(*node))
-                    .cloned()
-            };
-            match fixed.clone().or_else(kept) {
+            if pod.node.is_some() {
+                self.chosen.remove(&name);
+            }
+            let kept = self.chosen.get(&name).filter(|node| nodes.contains(*node));
+            match pod.node.as_ref().or(kept).cloned() {
                 Some(node) => {
                     add(&mut loads, &node, &name);
-                    if fixed.is_some() {
-                        self.chosen.remove(&name);
-                    }
                     settle(pod, &name, &node);
                 }
-                None => {
-                    unplaced.insert(name, pod);
-                }
+                None => _ = unplaced.insert(name, pod),
             }
         }
         self.chosen
             .retain(|name, node| present.contains(name) && nodes.contains(node));
         for (name, pod) in unplaced {
             let workload = workload(&name);
-            let fewest = loads
-                .iter()
-                .min_by_key(|(_, load)| {
-                    (
-                        load.of_workload.get(&workload).copied().unwrap_or(0),
-                        load.pods,
-                    )
-                })
-                .map(|(node, _)| Arc::clone(node));
-            let Some(node) = fewest else {
+            let siblings = |load: &Load| load.of_workload.get(&workload).copied().unwrap_or(0);
+            let fewest = loads.iter().min_by_key(|it| (siblings(it.1), it.1.pods));
+            let Some(node) = fewest.map(|(node, _)| Arc::clone(node)) else {
                 continue;
             };
             add(&mut loads, &node, &name);

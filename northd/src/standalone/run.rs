@@ -103,13 +103,12 @@ pub async fn run_from_files(
 ) -> Result<(), Error> {
     // Watch before reading, so that a change in between is noticed.
     let watch = files::watch(&config.manifests)?;
-    let global = features.clone();
-    let index = Index::with(config.index, features, Vec::new())?;
+    let index = Index::with(config.index, features.clone(), Vec::new())?;
     let mut manifests = Manifests::default();
     manifests.update(&files::read(&config.manifests, &watch.writers())?);
     let keeper = tokio::select! {
         () = cancel.cancelled() => return Ok(()),
-        keeper = Keeper::new(nb, config.synchronized, &global) => keeper?,
+        keeper = Keeper::new(nb, config.synchronized, &features) => keeper?,
     };
     let task = Task {
         index,
@@ -252,16 +251,11 @@ impl Task {
         if let Some(sender) = &self.routes {
             sender.send_if_modified(|table| self.index.update_routes(table));
         }
-        problems.extend(self.index.diagnostics().map(|problem| {
-            let file = problem
-                .object
-                .as_deref()
-                .and_then(|object| files.get(object));
-            Diagnostic {
-                file: file.map(|file| file.to_path_buf()),
-                ..problem.clone()
-            }
-        }));
+        for mut problem in self.index.diagnostics() {
+            let file = problem.object.as_deref().and_then(|it| files.get(it));
+            problem.file = file.map(|file| file.to_path_buf());
+            problems.push(problem);
+        }
         if let Some(lines) = &self.problem_lines {
             publish(lines, problems.iter().cloned());
         }

@@ -15,7 +15,7 @@ mod content;
 
 use std::borrow::Cow;
 
-use serde_saphyr::{Error, MessageFormatter, UserMessageFormatter};
+use serde_saphyr::{Error, Location, MessageFormatter, UserMessageFormatter};
 
 use self::content::Node;
 
@@ -79,16 +79,17 @@ impl Document {
         options.underscored_numbers_as_strings = true;
         let read = serde_saphyr::from_str_with_options::<Node>(&self.text, options);
         let node = read.map_err(|error| Fault {
-            place: error.location().map(|location| {
-                (
-                    location.line().saturating_add(self.lines_before),
-                    location.column(),
-                )
-            }),
+            place: error.location().map(|it| self.place(it)),
             field: String::new(),
             message: in_one_line(&Plain.format_message(error.without_snippet())),
         })?;
         Ok(Json::of(&node, self))
+    }
+
+    /// Returns the line and column in the file for a location in this document.
+    fn place(&self, location: Location) -> (u64, u64) {
+        let line = location.line().saturating_add(self.lines_before);
+        (line, location.column())
     }
 }
 
@@ -115,17 +116,7 @@ impl MessageFormatter for Plain {
 const TOO_MUCH: &str = "nested too deeply, or too much for one document; split it with ---";
 
 fn in_one_line(text: &str) -> String {
-    let text: String = text
-        .chars()
-        .map(|character| {
-            if character.is_control() {
-                ' '
-            } else {
-                character
-            }
-        })
-        .collect();
-    text.trim().to_owned()
+    text.replace(char::is_control, " ").trim().to_owned()
 }
 
 #[cfg(test)]

@@ -53,9 +53,7 @@ impl NetworkDefinition {
     /// Its kind and name.
     #[must_use]
     pub fn reference(&self) -> ObjectRef {
-        let namespace = namespace_of(&self.metadata);
-        let name = self.metadata.name.as_deref().unwrap_or_default();
-        ObjectRef::network(namespace, name)
+        reference_of("NetworkAttachmentDefinition", &self.metadata)
     }
 }
 
@@ -164,6 +162,12 @@ impl Pod {
 /// The namespace of an object; `default` if it names none.
 pub(crate) fn namespace_of(metadata: &ObjectMeta) -> &str {
     metadata.namespace.as_deref().unwrap_or("default")
+}
+
+/// Returns the reference to an object of a kind that has namespaces.
+pub(crate) fn reference_of(kind: &str, metadata: &ObjectMeta) -> ObjectRef {
+    let name = metadata.name.as_deref().unwrap_or_default();
+    ObjectRef::new(kind, namespace_of(metadata), name)
 }
 
 fn read_port(port: core::ContainerPort) -> Option<ContainerPort> {

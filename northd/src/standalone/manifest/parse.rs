@@ -6,18 +6,16 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::Value;
+use serde::de::IgnoredAny;
 use weft_schema::internal::kinds::{CustomKind, Kind, KindId};
 
 use super::policy::{self, Written};
 use super::{Manifest, Parsed};
 use crate::diagnostic::{Diagnostic, ObjectRef};
+use crate::index::resource::Body;
 use crate::index::{ForeignKind, PolicyKind, Resource};
 use crate::inventory::workload::{self, Workload};
 use crate::standalone::yaml::{self, Fault, Json};
@@ -31,12 +29,8 @@ pub(super) struct Repository {
     pub(super) workloads: Vec<Workload>,
 }
 
-pub(super) fn parse(path: &Arc<Path>, contents: Result<String, String>) -> Parsed {
-    parse_in(path, contents, None)
-}
-
-pub(super) fn parse_in(
-    path: &Arc<Path>,
+pub(super) fn parse(
+    path: &Path,
     contents: Result<String, String>,
     repository: Option<Repository>,
 ) -> Parsed {
@@ -51,22 +45,15 @@ pub(super) fn parse_in(
     let text = match &parsed.contents {
         Ok(text) => text.clone(),
         Err(error) => {
-            let message = format!("cannot be read: {error}");
-            parsed.problems.push(Diagnostic {
-                file: Some(path.to_path_buf()),
-                object: None,
-                field: String::new(),
-                message,
-            });
+            let problem = of_file(path, "", &format!("cannot be read: {error}"));
+            parsed.problems.push(problem);
             return parsed;
         }
     };
     for document in yaml::documents(&text) {
         let json = document.parse();
-        let json = json.map_err(|fault| diagnostic(path, None, fault));
-        if let Err(problem) = json.and_then(|json| add(path, &json, &Head::default(), &mut parsed))
-        {
-            parsed.problems.push(*problem);
+        if let Err(fault) = json.and_then(|json| add(path, &json, &Head::default(), &mut parsed)) {
+            parsed.problems.push(diagnostic(path, None, fault));
         }
     }
     parsed
@@ -74,13 +61,8 @@ pub(super) fn parse_in(
 
 /// Adds an object, or the items of a list. `implied` has the kind and version of an object that
 /// names none: the API server leaves them out in a list of one kind.
-fn add(
-    path: &Arc<Path>,
-    json: &Json,
-    implied: &Head,
-    parsed: &mut Parsed,
-) -> Result<(), Box<Diagnostic>> {
-    let Some(mut head) = read::<Option<Head>>(path, None, json)? else {
+fn add(path: &Path, json: &Json, implied: &Head, parsed: &mut Parsed) -> Result<(), Fault> {
+    let Some(mut head) = json.read::<Option<Head>>()? else {
         return Ok(());
     };
     head.kind = head.kind.or_else(|| implied.kind.clone());
@@ -88,170 +70,157 @@ fn add(
     let of_items = head.kind.as_deref().and_then(|it| it.strip_suffix("List"));
     // The name of another kind may end in the same way.
     let Some(kind) = of_items.filter(|it| it.is_empty() || json.place_of(ITEMS).is_some()) else {
-        let has_namespace = head
-            .metadata
-            .as_ref()
-            .is_some_and(|it| it.namespace.is_some());
-        let (first, problems) = (parsed.manifests.len(), parsed.problems.len());
-        add_object(path, json, head, parsed)?;
-        if parsed.problems.len() > problems {
-            let faulty = parsed.manifests.get(first).map(Manifest::reference);
-            parsed.faulty.extend(faulty);
-        }
-        if let Some(repository) = parsed.repository.as_ref().filter(|_| !has_namespace)
-            && let Some(Manifest::Object(object)) = parsed.manifests.get_mut(first)
-        {
-            object.set_namespace(&repository.namespace);
-        }
+        add_object(path, json, head, parsed);
         return Ok(());
     };
-    read::<List>(path, None, json)?;
+    json.read::<List>()?;
     let implied = Head {
         kind: Some(kind.to_owned()),
         api_version: head.api_version,
         ..Head::default()
     };
     for item in json.elements(ITEMS) {
-        if let Err(problem) = add(path, &item, &implied, parsed) {
-            parsed.problems.push(*problem);
+        if let Err(fault) = add(path, &item, &implied, parsed) {
+            parsed.problems.push(diagnostic(path, None, fault));
         }
     }
     Ok(())
 }
 
-fn add_object(
-    path: &Arc<Path>,
-    json: &Json,
-    head: Head,
-    parsed: &mut Parsed,
-) -> Result<(), Box<Diagnostic>> {
+fn add_object(path: &Path, json: &Json, head: Head, parsed: &mut Parsed) {
     let metadata = head.metadata.unwrap_or_default();
+    let has_namespace = metadata.namespace.is_some();
     let kind = head.kind.unwrap_or_default();
     let api_version = head.api_version.unwrap_or_default();
     // A *foreign* kind is a policy of another network plugin, which weft does not enforce.
     let is_foreign = ForeignKind::find(&api_version, &kind).is_some();
-    let reference = ObjectRef {
-        kind,
-        namespace: metadata.namespace.unwrap_or_default(),
-        name: metadata.name.unwrap_or_default(),
+    let namespace = metadata.namespace.unwrap_or_default();
+    let mut reference = ObjectRef::new(&kind, &namespace, &metadata.name.unwrap_or_default());
+    if is_foreign {
         // Calico has a NetworkPolicy too.
-        api_version: if is_foreign {
-            api_version
-        } else {
-            String::new()
-        },
-    };
-    let at = Some(&reference);
+        reference.api_version = api_version;
+    }
+    if kind.is_empty() {
+        // A repository also has files for other programs, such as the values of a Helm chart.
+        if parsed.repository.is_none() || !reference.name.is_empty() {
+            let message = "is missing in a document; add one, such as kind: Pod";
+            parsed.problems.push(of_file(path, "kind", message));
+        }
+        return;
+    }
+    let mut faults = Vec::new();
+    match read_object(json, &reference, parsed, &mut faults) {
+        Ok(Some(mut manifest)) => {
+            if !faults.is_empty() {
+                parsed.faulty.insert(manifest.reference());
+            }
+            if let Some(repository) = parsed.repository.as_ref().filter(|_| !has_namespace)
+                && let Manifest::Object(object) = &mut manifest
+            {
+                object.set_namespace(&repository.namespace);
+            }
+            parsed.manifests.push(manifest);
+        }
+        Ok(None) => {}
+        Err(fault) => faults.push(fault),
+    }
+    let problem = |fault| diagnostic(path, Some(&reference), fault);
+    parsed.problems.extend(faults.into_iter().map(problem));
+}
+
+/// Reads an object. Returns `None` for a workload of a repository and for an ignored kind, which
+/// are added to `parsed`. `faults` receives the errors of a policy that stays in force.
+fn read_object(
+    json: &Json,
+    reference: &ObjectRef,
+    parsed: &mut Parsed,
+    faults: &mut Vec<Fault>,
+) -> Result<Option<Manifest>, Fault> {
     if let Some(repository) = &mut parsed.repository
         && workload::KINDS.iter().any(|it| it.0 == reference.kind)
     {
-        let written: workload::Written = read(path, at, json)?;
+        let written: workload::Written = json.read()?;
         let workload = written.read(&reference.kind, &repository.namespace);
         repository.workloads.extend(workload);
-        return Ok(());
+        return Ok(None);
     }
     let object = match reference.kind.as_str() {
-        _ if is_foreign => {
-            parsed.ignored.push(reference);
-            return Ok(());
+        _ if !reference.api_version.is_empty() => {
+            parsed.ignored.push(reference.clone());
+            return Ok(None);
         }
-        "Namespace" => Resource::Namespace(read(path, at, json)?),
-        "Pod" => Resource::pod(read::<core::Pod>(path, at, json)?),
-        "Node" => Resource::Node(read(path, at, json)?),
-        "Service" => Resource::Service(read(path, at, json)?),
-        "EndpointSlice" => Resource::EndpointSlice(read(path, at, json)?),
+        "Namespace" => Resource::Namespace(json.read()?),
+        "Pod" => Resource::pod(json.read::<core::Pod>()?),
+        "Node" => Resource::Node(json.read()?),
+        "Service" => Resource::Service(json.read()?),
+        "EndpointSlice" => Resource::EndpointSlice(json.read()?),
         "NetworkPolicy" => {
-            let written = Written::read(json).map_err(|fault| diagnostic(path, at, fault))?;
-            if let Err(fault) = written.check_metadata(json) {
-                parsed.problems.push(*diagnostic(path, at, fault));
-            }
+            let written = Written::read(json)?;
+            faults.extend(written.check_metadata(json).err());
             // A faulty policy is replaced by one that allows nothing, so that no error opens its
             // pods.
             let read = written.check_places(json, "it allows nothing");
             let read = read.and_then(|()| policy::complete(json.read()?, &written.spec));
             Resource::NetworkPolicy(Box::new(read.unwrap_or_else(|fault| {
-                parsed.problems.push(*diagnostic(path, at, fault));
+                faults.push(fault);
                 policy::closed(written.metadata, &written.spec)
             })))
         }
-        "NetworkAttachmentDefinition" => Resource::Network(read(path, at, json)?),
-        DEPLOYMENT => {
-            let deployment = read(path, at, json)?;
-            parsed.manifests.push(Manifest::Deployment(deployment));
-            return Ok(());
-        }
-        // A repository also has files for other programs, such as the values of a Helm chart.
-        "" if parsed.repository.is_some() && reference.name.is_empty() => return Ok(()),
-        "" => {
-            return Err(Box::new(Diagnostic {
-                file: Some(path.to_path_buf()),
-                object: None,
-                field: "kind".into(),
-                message: "is missing in a document; add one, such as kind: Pod".into(),
-            }));
-        }
+        "NetworkAttachmentDefinition" => Resource::Network(json.read()?),
+        DEPLOYMENT => return Ok(Some(Manifest::Deployment(json.read()?))),
         kind => {
             if let Some(KindId::Custom(kind)) = KindId::named(kind) {
-                let input = read_custom(path, at, json, kind, parsed)?;
-                parsed.manifests.push(Manifest::Object(input));
-                return Ok(());
+                return Ok(Some(Manifest::Object(read_custom(json, kind, faults)?)));
             }
             let mut known = Kind::enforced().map(|it| it.name).chain([DEPLOYMENT]);
             let Some(known) = known.find(|it| it.eq_ignore_ascii_case(kind)) else {
-                parsed.ignored.push(reference);
-                return Ok(());
+                parsed.ignored.push(reference.clone());
+                return Ok(None);
             };
-            let fault = Fault {
+            return Err(Fault {
                 place: json.place_of("kind"),
                 field: "kind".into(),
                 message: format!("is unknown; write {known}"),
-            };
-            return Err(diagnostic(path, at, fault));
+            });
         }
     };
-    parsed.manifests.push(Manifest::Object(object));
-    Ok(())
+    Ok(Some(Manifest::Object(object)))
 }
 
 /// Reads an object of a custom resource.
-fn read_custom(
-    path: &Path,
-    at: Option<&ObjectRef>,
-    json: &Json,
-    kind: CustomKind,
-    parsed: &mut Parsed,
-) -> Result<Resource, Box<Diagnostic>> {
+fn read_custom(json: &Json, kind: CustomKind, faults: &mut Vec<Fault>) -> Result<Resource, Fault> {
     if PolicyKind::from_name(kind.name()).is_none() {
-        let Body { metadata, spec } = read(path, at, json)?;
+        let Body { metadata, spec } = json.read()?;
         return Ok(Resource::custom(kind, metadata, spec));
     }
-    let mut written = Written::read(json).map_err(|fault| diagnostic(path, at, fault))?;
+    let mut written = Written::read(json)?;
     if let Err(fault) = written.check_places(json, "only its rules with Deny apply") {
-        parsed.problems.push(*diagnostic(path, at, fault));
+        faults.push(fault);
         policy::keep_denials(&mut written.spec);
     }
     Ok(Resource::custom(kind, written.metadata, written.spec))
 }
 
-/// Reads a document as one kind of object.
-fn read<T: DeserializeOwned>(
-    path: &Path,
-    object: Option<&ObjectRef>,
-    json: &Json,
-) -> Result<T, Box<Diagnostic>> {
-    json.read().map_err(|fault| diagnostic(path, object, fault))
+/// Returns a problem that has neither an object nor a place in its file.
+fn of_file(path: &Path, field: &str, message: &str) -> Diagnostic {
+    Diagnostic {
+        file: Some(path.to_path_buf()),
+        object: None,
+        field: field.to_owned(),
+        message: message.to_owned(),
+    }
 }
 
-fn diagnostic(path: &Path, object: Option<&ObjectRef>, fault: Fault) -> Box<Diagnostic> {
+fn diagnostic(path: &Path, object: Option<&ObjectRef>, fault: Fault) -> Diagnostic {
     let place = fault.place;
     let place = place.map(|(line, column)| format!(":{line}:{column}"));
     let file = format!("{}{}", path.display(), place.unwrap_or_default());
-    Box::new(Diagnostic {
+    Diagnostic {
         file: Some(file.into()),
         object: object.cloned().map(Box::new),
         field: fault.field,
         message: fault.message,
-    })
+    }
 }
 
 /// The shape of a list of objects.
@@ -279,14 +248,7 @@ struct HeadMetadata {
     namespace: Option<String>,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Body {
-    metadata: ObjectMeta,
-    spec: Value,
-}
-
 /// The only kind that files may contain although northd does not watch it. It becomes its pods.
-const DEPLOYMENT: &str = "Deployment";
+pub(super) const DEPLOYMENT: &str = "Deployment";
 /// Field of a list with its objects.
 const ITEMS: &str = "items";

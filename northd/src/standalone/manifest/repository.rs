@@ -7,7 +7,7 @@ use std::num::NonZero;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::parse::{Repository, parse_in};
+use super::parse::{Repository, parse};
 use super::{Collected, Manifest, Parsed};
 use crate::diagnostic::Diagnostic;
 use crate::inventory::Inventory;
@@ -27,8 +27,7 @@ pub fn read_manifests(
             }
         }
         for workload in parsed.repository.into_iter().flat_map(|it| it.workloads) {
-            let reference = &workload.reference;
-            if collected.has_good_name(file, reference) && collected.is_first(file, reference) {
+            if collected.admits(file, &workload.reference) {
                 workloads.push(workload);
             }
         }
@@ -44,7 +43,7 @@ fn parse_all(files: &[(Arc<Path>, String)], namespace: &str) -> Vec<Parsed> {
             namespace: namespace.to_owned(),
             workloads: Vec::new(),
         };
-        parse_in(path, Ok(text.clone()), Some(repository))
+        parse(path, Ok(text.clone()), Some(repository))
     };
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
     let shares = files.chunks(files.len().div_ceil(threads).max(1));

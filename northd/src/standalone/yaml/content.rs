@@ -89,13 +89,9 @@ impl Json {
                 self.text.push('}');
             }
         }
-        let location = node.referenced;
         self.marks.push(Mark {
             span: (begin, self.text.len()),
-            place: (
-                location.line().saturating_add(document.lines_before),
-                location.column(),
-            ),
+            place: document.place(node.referenced),
             field: field.to_owned(),
             as_text,
         });
