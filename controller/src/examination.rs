@@ -18,11 +18,11 @@ mod samples;
 mod traffic;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use openflow_rs::{
-    ALL_GROUPS, Field, Flow, FlowRequest, Message, MultipartReply, MultipartRequest, PacketOut,
-    Part,
+    ALL_GROUPS, Field, Flow, FlowDesc, FlowRequest, Match, Message, MultipartReply,
+    MultipartRequest, PacketOut, Part,
 };
 use tokio::sync::oneshot;
 use weft_compiler::internal::{of_direct_probes, read_direct_probe};
@@ -142,23 +142,11 @@ impl Switch {
                 seconds,
                 "capturing packets"
             );
-            return self
-                .open(
-                    id,
-                    Place::Port(capture.ofport),
-                    CAPTURE_RATE,
-                    flows,
-                    seconds,
-                )
-                .await;
+            let place = Place::Port(capture.ofport);
+            return self.open(id, place, CAPTURE_RATE, flows, seconds).await;
         }
         let caught = self.collect(id, step).await?;
-        let (now, epoch) = (
-            Instant::now(),
-            SystemTime::now()
-                .duration_since(UNIX_EPOCH)
-                .unwrap_or_default(),
-        );
+        let (now, epoch) = (Instant::now(), UNIX_EPOCH.elapsed().unwrap_or_default());
         self.facts.missed = caught.missed;
         for (at, packet) in caught.packets {
             let is_sent = packet.table == table::CLASSIFY.get();
@@ -187,14 +175,9 @@ impl Switch {
             let version = String::from_utf8_lossy(&switch.software).into_owned();
             self.facts.switches.insert(self.node.clone(), version);
         }
-        self.open(
-            id,
-            Place::Probes,
-            PROBE_RATE,
-            [&[tap::of_probes()][..], &of_direct_probes()].concat(),
-            PROBE_SECONDS,
-        )
-        .await
+        let flows = [&[tap::of_probes()][..], &of_direct_probes()].concat();
+        self.open(id, Place::Probes, PROBE_RATE, flows, PROBE_SECONDS)
+            .await
     }
 
     async fn probe(
@@ -205,10 +188,7 @@ impl Switch {
         probes: Vec<Probe>,
     ) -> Result<(), String> {
         let (ends, packets): (Vec<_>, Vec<_>) = probes.into_iter().unzip();
-        self.order(Order::Ask(
-            packets.into_iter().map(Message::PacketOut).collect(),
-        ))
-        .await?;
+        self.send(packets).await?;
         self.facts.probed.extend(ends);
         for (_, packet) in self.collect(id, step).await?.packets {
             let frame = &packet.packet;
@@ -251,6 +231,28 @@ impl Switch {
             Order::Poll(id)
         })
         .await
+    }
+
+    async fn send(&self, packets: Vec<PacketOut>) -> Result<(), String> {
+        let messages = packets.into_iter().map(Message::PacketOut);
+        self.order(Order::Ask(messages.collect())).await.map(drop)
+    }
+
+    /// Returns the flows of the first table that have one of these matches.
+    async fn classifying(&self, matches: Vec<Match>) -> Result<Vec<FlowDesc>, String> {
+        let requests = matches.into_iter().map(|matches| {
+            MultipartRequest::Flows(FlowRequest {
+                table: table::CLASSIFY.get(),
+                matches,
+                ..FlowRequest::all()
+            })
+        });
+        let replies = self.read(requests.collect()).await?.into_iter();
+        let flows = replies.flat_map(|reply| match reply {
+            MultipartReply::Flows(flows) => flows,
+            _ => Vec::new(),
+        });
+        Ok(flows.collect())
     }
 
     async fn read(&self, requests: Vec<MultipartRequest>) -> Result<Vec<MultipartReply>, String> {

@@ -27,7 +27,7 @@ use weft_schema::internal::encryption::Step;
 use crate::chassis::{Answer, Localnets};
 
 /// Contents that one task adds to and another task takes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Mailbox<T> {
     content: Mutex<T>,
     filled: Notify,
@@ -37,10 +37,7 @@ impl<T: Default> Mailbox<T> {
     /// Creates an empty mailbox.
     #[must_use]
     pub(crate) fn new() -> Arc<Mailbox<T>> {
-        Arc::new(Mailbox {
-            content: Mutex::new(T::default()),
-            filled: Notify::new(),
-        })
+        Arc::default()
     }
 
     /// Changes the contents and wakes the receiver.

@@ -21,7 +21,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -36,12 +36,14 @@ use weft_inspect::Observer;
 use weft_inspect::internal::{NextHops, begin_compilation};
 use weft_ovsdb::{Connection, Monitor};
 use weft_stream::Tls;
+use weft_stream::internal::sleep_until;
 use weft_untrusted::{ProblemQueue, ProblemReport};
 
 use crate::chassis::Configuration;
 use crate::cluster::{Attempt, Cluster, ClusterEffect, ClusterEvent, Now};
 use crate::examination::Peers;
 use crate::inspector::{QUERIES, Request};
+use crate::mailbox::Instructions;
 use crate::node::{NodeReport, NodeTasks, SessionSettings, Shared};
 use crate::nodes::{NodeSpec, Nodes};
 use crate::recording::Recorder;
@@ -369,10 +371,7 @@ impl Main {
                 Some(others) => others.changed().await.map(|()| *others.borrow_and_update()),
                 None => std::future::pending().await,
             } } => Wake::Others(reached),
-            () = async { match deadline {
-                Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
-                None => std::future::pending().await,
-            } } => Wake::Deadline,
+            () = sleep_until(deadline) => Wake::Deadline,
             Some(request) = requests.recv(), if self.waiting.len() < QUERIES => Wake::Query(Box::new(request)),
             Some(_ended) = self.leaving.join_next() => Wake::Deadline,
         }
@@ -463,26 +462,14 @@ impl Main {
                     }
                 }
                 ClusterEffect::Answer(node, answers) => {
-                    if let Some(tasks) = self.nodes.get(&node) {
-                        tasks
-                            .instructions
-                            .leave(|instructions| instructions.answers.extend(answers));
-                    }
+                    self.instruct(&node, |it| it.answers.extend(answers));
                 }
                 // Allows or stops writes to the node's database, which need a confirmed identity.
                 ClusterEffect::Believe(node, is) => {
-                    if let Some(tasks) = self.nodes.get(&node) {
-                        tasks
-                            .instructions
-                            .leave(|instructions| instructions.is_trusted = Some(is));
-                    }
+                    self.instruct(&node, |it| it.is_trusted = Some(is));
                 }
                 ClusterEffect::Localnets(node, localnets) => {
-                    if let Some(tasks) = self.nodes.get(&node) {
-                        tasks
-                            .instructions
-                            .leave(|instructions| instructions.localnets = Some(localnets));
-                    }
+                    self.instruct(&node, |it| it.localnets = Some(localnets));
                 }
                 ClusterEffect::Dial(node, bridge) => {
                     if let Some(tasks) = self.nodes.get(&node) {
@@ -521,6 +508,13 @@ impl Main {
                     self.writing = Some(write.boxed());
                 }
             }
+        }
+    }
+
+    /// Changes the instructions for a node's OVSDB task, if it has one.
+    fn instruct(&self, node: &NodeName, change: impl FnOnce(&mut Instructions)) {
+        if let Some(tasks) = self.nodes.get(node) {
+            tasks.instructions.leave(change);
         }
     }
 
@@ -716,9 +710,7 @@ impl Main {
 }
 
 fn now() -> Now {
-    let epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
     Now {
         instant: Instant::now(),
         epoch_ms: u64::try_from(epoch.as_millis()).unwrap_or(u64::MAX),

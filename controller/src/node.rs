@@ -165,16 +165,9 @@ impl NodeTasks {
         reports: mpsc::Sender<NodeReport>,
         settings: &SessionSettings<'_>,
     ) -> NodeTasks {
-        let SessionSettings {
-            recorder,
-            probe,
-            tls,
-            shared,
-            reports_offers,
-        } = *settings;
         // With TLS, the name is always valid: otherwise the nodes file would have been refused.
         let name = PeerName::new(node.as_str()).ok();
-        let tls = tls.zip(name).map(|(tls, name)| tls.to(name));
+        let tls = settings.tls.zip(name).map(|(tls, name)| tls.to(name));
         let flows = Mailbox::<Delivery>::new();
         let instructions = Mailbox::<Instructions>::new();
         let traffic = Mailbox::new();
@@ -186,10 +179,10 @@ impl NodeTasks {
             reports,
             cancel: CancellationToken::new(),
         };
-        let settings = |side| TaskSettings {
+        let of_task = |side| TaskSettings {
             reporter: reporter.clone(),
-            track: recorder.map(|recorder| recorder.track(node, incarnation, side)),
-            probe,
+            track: (settings.recorder).map(|it| it.track(node, incarnation, side)),
+            probe: settings.probe,
             tls: tls.clone(),
         };
         let mut tasks = JoinSet::new();
@@ -198,21 +191,20 @@ impl NodeTasks {
             spec.ovsdb.clone(),
             configuration,
             instructions.clone(),
-            settings(Side::Ovsdb),
+            of_task(Side::Ovsdb),
         );
-        chassis.reports_offers = reports_offers;
+        chassis.reports_offers = settings.reports_offers;
         tasks.spawn(chassis.run().instrument(span));
         if spec.charge.is_ours() {
             let span = tracing::info_span!("openflow", %node);
-            let settings = settings(Side::Openflow);
             let session = openflow::Task::new(
                 spec.clone(),
                 flows.clone(),
                 traffic.clone(),
                 orders.clone(),
                 readers.clone(),
-                shared.clone(),
-                settings,
+                settings.shared.clone(),
+                of_task(Side::Openflow),
             );
             tasks.spawn(session.run().instrument(span));
         }
@@ -247,11 +239,10 @@ impl NodeTasks {
     /// ends it.
     pub(crate) fn set_probing(&mut self, peers: Option<watch::Receiver<Arc<Peers>>>) {
         let Some(peers) = peers else {
-            return self
-                .probing
-                .take()
-                .iter()
-                .for_each(CancellationToken::cancel);
+            if let Some(probing) = self.probing.take() {
+                probing.cancel();
+            }
+            return;
         };
         if self.probing.is_some() {
             return;

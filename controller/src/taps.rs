@@ -193,17 +193,10 @@ impl Taps {
 
     /// Returns the bytes that remove abandoned taps.
     pub(crate) fn expire(&mut self, now: Instant) -> Bytes {
-        let mut messages = Vec::new();
-        self.taps.retain(|meter, tap| {
-            let stays = now < tap.polled + ABANDONED;
-            if !stays {
-                messages.extend(removal(*meter));
-            }
-            stays
-        });
-        let encoded = messages
-            .iter()
-            .map(|it| it.encode(0).expect("the request has a few bytes"));
+        let is_abandoned = |_: &u32, tap: &mut Tap| now >= tap.polled + ABANDONED;
+        let abandoned = self.taps.extract_if(.., is_abandoned);
+        let messages = abandoned.flat_map(|(meter, _)| removal(meter));
+        let encoded = messages.map(|it| it.encode(0).expect("the request has a few bytes"));
         encoded.flatten().collect()
     }
 

@@ -11,11 +11,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use openflow_rs::{FlowDesc, FlowRequest, Match, Message, MultipartReply, MultipartRequest};
+use openflow_rs::{FlowDesc, Message};
 use tokio::sync::watch;
 use weft_compiler::NodeName;
 use weft_compiler::internal::{encrypted, encrypted_probe, plain};
-use weft_compiler::pipeline::table;
 use weft_inspect::exam::Examined;
 
 use super::Switch;
@@ -105,12 +104,12 @@ impl Prober {
         tokio::time::sleep(pause(peers) / if is_quick { QUICKER } else { 1 }).await;
         self.rounds = self.rounds.saturating_add(1);
 
-        let arrived = self.flows_with(encrypted()).await?;
+        let arrived = self.switch.classifying(vec![encrypted()]).await?;
         let arrived = arrived.iter();
         let arrived =
             BTreeMap::from_iter(arrived.filter_map(|it| Some((sender_of(it)?, packets(it)))));
-        let plain_packets = self.flows_with(plain()).await?.iter().map(packets).max();
-        let plain_packets = plain_packets.unwrap_or(0);
+        let dropped = self.switch.classifying(vec![plain()]).await?;
+        let plain_packets = dropped.iter().map(packets).max().unwrap_or(0);
         let (now, patience) = (Instant::now(), pause(peers) * MISSED_ROUNDS);
         let before = std::mem::take(&mut self.counts);
         let mut silent = Vec::new();
@@ -130,20 +129,6 @@ impl Prober {
             plain_packets,
             drops_plain: self.plain_at.is_some_and(|at| now - at < patience),
         })
-    }
-
-    async fn flows_with(&self, matches: Match) -> Result<Vec<FlowDesc>, String> {
-        let request = MultipartRequest::Flows(FlowRequest {
-            table: table::CLASSIFY.get(),
-            matches,
-            ..FlowRequest::all()
-        });
-        let replies = self.switch.read(vec![request]).await?.into_iter();
-        let flows = replies.flat_map(|reply| match reply {
-            MultipartReply::Flows(flows) => flows,
-            _ => Vec::new(),
-        });
-        Ok(flows.collect())
     }
 }
 

@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use openflow_rs::{Message, PacketOut};
 use weft_compiler::tap::SynProbe;
 
 use super::{PROBE_RATE, Switch};
@@ -53,11 +52,6 @@ impl Switch {
             }
         }
         Ok(())
-    }
-
-    async fn send(&self, packets: Vec<PacketOut>) -> Result<(), String> {
-        let messages = packets.into_iter().map(Message::PacketOut);
-        self.order(Order::Ask(messages.collect())).await.map(drop)
     }
 }
 

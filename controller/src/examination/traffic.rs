@@ -5,8 +5,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use openflow_rs::{Field, FlowDesc, FlowRequest, Match, MultipartReply, MultipartRequest};
-use weft_compiler::pipeline::table;
+use openflow_rs::{Field, FlowDesc, Match};
 use weft_inspect::exam::TunnelTraffic;
 
 use super::Switch;
@@ -16,21 +15,13 @@ impl Switch {
         &mut self,
         senders: &[(String, IpAddr)],
     ) -> Result<(), String> {
-        let requests = senders.iter().map(|(_, address)| {
-            let (field, value) = source(*address);
-            MultipartRequest::Flows(FlowRequest {
-                table: table::CLASSIFY.get(),
-                matches: Match::new().exact(field, value),
-                ..FlowRequest::all()
-            })
-        });
-        let replies = tokio::time::timeout(PATIENCE, self.read(requests.collect())).await;
-        let replies =
-            replies.map_err(|_| format!("its switch has not answered within {PATIENCE:?}"))??;
-        let flows = Vec::from_iter(replies.iter().flat_map(|reply| match reply {
-            MultipartReply::Flows(flows) => &flows[..],
-            _ => &[],
-        }));
+        let matches = senders
+            .iter()
+            .map(|(_, address)| sent_from(*address))
+            .collect();
+        let flows = tokio::time::timeout(PATIENCE, self.classifying(matches)).await;
+        let flows =
+            flows.map_err(|_| format!("its switch has not answered within {PATIENCE:?}"))??;
         let traffic = senders.iter().filter_map(|(name, address)| {
             // While encryption is switched on or off, a sender has two flows.
             let its = flows.iter().filter(|it| sender_of(it) == Some(*address));
@@ -56,10 +47,10 @@ pub(super) fn sender_of(flow: &FlowDesc) -> Option<IpAddr> {
     }
 }
 
-fn source(address: IpAddr) -> (Field, u128) {
+fn sent_from(address: IpAddr) -> Match {
     match address {
-        IpAddr::V4(address) => (Field::TunSrc, address.to_bits().into()),
-        IpAddr::V6(address) => (Field::TunIpv6Src, address.to_bits()),
+        IpAddr::V4(address) => Match::new().exact(Field::TunSrc, address.to_bits()),
+        IpAddr::V6(address) => Match::new().exact(Field::TunIpv6Src, address.to_bits()),
     }
 }
 

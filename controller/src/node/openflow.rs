@@ -95,12 +95,7 @@ impl Task {
         shared: Shared,
         settings: TaskSettings,
     ) -> Task {
-        let TaskSettings {
-            reporter,
-            track,
-            probe,
-            tls,
-        } = settings;
+        let probe = settings.probe;
         let mut clock = PeerClock::new(probe / 2);
         let now = clock.now();
         let mut session = Session::new(probe, spec.charge.term(), now);
@@ -109,11 +104,11 @@ impl Task {
             session,
             clock,
             spec,
-            tls,
+            tls: settings.tls,
             bridge: None,
             probe,
             mailbox,
-            reporter,
+            reporter: settings.reporter,
             backoff: Backoff::new(),
             link: Link::Down,
             was_queued: false,
@@ -122,7 +117,7 @@ impl Task {
             lines: Allowance::of_log_lines(),
             reads: Allowance::of_log_lines(),
             bundles: Allowance::new(BUNDLE_LINES, Duration::from_secs(60)),
-            track,
+            track: settings.track,
             recorded_layers: Arc::default(),
             began: now,
             traffic,
@@ -533,13 +528,8 @@ impl Task {
             _ => None,
         })?;
         let (flows, _) = self.session.counts();
-        Some(
-            stale.max(
-                flows
-                    .desired
-                    .saturating_sub(flows.installed + flows.refused),
-            ),
-        )
+        let known = flows.installed + flows.refused;
+        Some(stale.max(flows.desired.saturating_sub(known)))
     }
 
     fn remote(&self) -> Option<Remote> {

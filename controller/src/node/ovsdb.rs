@@ -14,10 +14,9 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_compiler::NodeName;
-use weft_compiler::internal::{MirrorTunnels, Uplinks, Watches};
+use weft_compiler::internal::Uplinks;
 use weft_ovsdb::Event::{Changes, Snapshot};
 use weft_ovsdb::{ConnectOptions, Connection, Monitor, Remote, TlsClient};
-use weft_schema::internal::encryption::Step;
 use weft_untrusted::{Allowance, printable};
 
 use super::{Report, Reporter, TaskSettings, sleep_until};
@@ -59,21 +58,15 @@ impl Task {
         instructions: Arc<Mailbox<Instructions>>,
         settings: TaskSettings,
     ) -> Task {
-        let TaskSettings {
-            reporter,
-            track,
-            probe,
-            tls,
-        } = settings;
         Task {
             remote,
-            tls,
+            tls: settings.tls,
             began: Some(recording::began(&configuration)),
-            track,
-            probe,
+            track: settings.track,
+            probe: settings.probe,
             chassis: Chassis::new(configuration),
             instructions,
-            reporter,
+            reporter: settings.reporter,
             logged_failure: None,
             uplinks: None,
             verdicts: None,
@@ -100,8 +93,8 @@ impl Task {
             ..ConnectOptions::default()
         };
         let connection = Connection::connect(self.remote.clone(), DATABASE, options);
-        if let (Some(track), Some(began)) = (&self.track, self.began.take()) {
-            track.write(Instant::now(), began, Vec::new()).await;
+        if let Some(began) = self.began.take() {
+            self.record(began).await;
         }
         let remote = self.remote.clone();
         tokio::select! {
@@ -148,20 +141,7 @@ impl Task {
                     transaction = None;
                     ended(outcome, &mut monitor)
                 }
-                instructions = self.instructions.take() => {
-                    let answers = (!instructions.answers.is_empty())
-                        .then(|| Event::Answers(instructions.answers.into_iter().collect()));
-                    // Nothing is written to a node until its identity is confirmed
-                    // (`cluster/identity.rs`).
-                    let is_trusted = instructions.is_trusted.map(Event::Believed);
-                    let localnets = instructions.localnets.map(Event::Localnets);
-                    let mirrors = self.set_mirrors(instructions.mirrors).await;
-                    let watches = self.set_watches(instructions.watches).await;
-                    let step = self.set_step(instructions.step).await;
-                    // The three setters return the same `Tick`, which applies all that is set.
-                    let all = [step, localnets, answers, is_trusted, watches.or(mirrors)];
-                    all.into_iter().flatten().collect()
-                }
+                instructions = self.instructions.take() => self.instruct(instructions).await,
                 () = sleep_until(deadline) => vec![Event::Tick],
             };
             for event in events {
@@ -239,37 +219,39 @@ impl Task {
         (effects, claims)
     }
 
-    /// Passes changed watches to the state machine. Returns the event that applies them.
-    async fn set_watches(&mut self, watches: Option<Arc<Watches>>) -> Option<Event> {
-        let watches = watches?;
-        if let Some(track) = &self.track {
-            let recorded = recording::watches(&watches);
-            track.write(Instant::now(), recorded, Vec::new()).await;
+    /// Returns the events for instructions. Mirrors, watches and the step of encryption have none:
+    /// they are passed to the state machine here, and a `Tick` applies them.
+    async fn instruct(&mut self, instructions: Instructions) -> Vec<Event> {
+        let (mut lists, mut step) = (None, None);
+        if let Some(tunnels) = instructions.mirrors {
+            self.record(recording::mirrors(&tunnels)).await;
+            self.chassis.set_mirrors(tunnels);
+            lists = Some(Event::Tick);
         }
-        self.chassis.set_watches(watches);
-        Some(Event::Tick)
+        if let Some(watches) = instructions.watches {
+            self.record(recording::watches(&watches)).await;
+            self.chassis.set_watches(watches);
+            lists = Some(Event::Tick);
+        }
+        if let Some(next) = instructions.step {
+            self.record(recording::step(next)).await;
+            self.chassis.set_step(next);
+            step = Some(Event::Tick);
+        }
+        let localnets = instructions.localnets.map(Event::Localnets);
+        let answers = Vec::from_iter(instructions.answers);
+        let answers = (!answers.is_empty()).then_some(Event::Answers(answers));
+        // Nothing is written to a node until its identity is confirmed (`cluster/identity.rs`).
+        let is_trusted = instructions.is_trusted.map(Event::Believed);
+        let all = [step, localnets, answers, is_trusted, lists];
+        all.into_iter().flatten().collect()
     }
 
-    /// Like [`Self::set_watches`], for the tunnels of mirrors.
-    async fn set_mirrors(&mut self, tunnels: Option<Arc<MirrorTunnels>>) -> Option<Event> {
-        let tunnels = tunnels?;
+    /// Writes an event without effects to the recording, if there is one.
+    async fn record(&self, event: recording::OvsdbEvent) {
         if let Some(track) = &self.track {
-            let recorded = recording::mirrors(&tunnels);
-            track.write(Instant::now(), recorded, Vec::new()).await;
+            track.write(Instant::now(), event, Vec::new()).await;
         }
-        self.chassis.set_mirrors(tunnels);
-        Some(Event::Tick)
-    }
-
-    /// Passes a changed step of encryption to the state machine. Returns the event that applies it.
-    async fn set_step(&mut self, step: Option<Step>) -> Option<Event> {
-        let step = step?;
-        if let Some(track) = &self.track {
-            let recorded = recording::step(step);
-            track.write(Instant::now(), recorded, Vec::new()).await;
-        }
-        self.chassis.set_step(step);
-        Some(Event::Tick)
     }
 
     /// Reports the uplinks and the verdicts of watches, if they have changed.
