@@ -18,11 +18,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use ipnet::Ipv4Net;
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation, Row, RowChange};
 use weft_schema::nb::{LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
-use weft_schema::{ColumnError, Table, keys};
+use weft_schema::{Table, keys};
 
 mod run;
 mod switch;
@@ -118,8 +117,7 @@ impl Allocation {
             .filter_map(|uuid| Some((*uuid, self.port(*uuid)?)))
             .collect();
         for switch in self.switches.values() {
-            let its = |uuid: &&Uuid| self.wanting.contains(*uuid);
-            if switch.ports.iter().any(|port| its(&port)) {
+            if switch.ports.iter().any(|port| self.wanting.contains(port)) {
                 self.allocate_addresses(switch, &mut wanted, &mut plan.complaints);
             }
         }
@@ -157,9 +155,8 @@ impl Allocation {
                 port.dynamic_addresses = None;
                 continue;
             };
-            match pool.keep(&request, port.dynamic_addresses.as_deref()) {
-                true => {}
-                false => waiting.push((*uuid, request)),
+            if !pool.keep(&request, port.dynamic_addresses.as_deref()) {
+                waiting.push((*uuid, request));
             }
         }
         for (uuid, request) in waiting {
@@ -243,27 +240,21 @@ fn allocate_tags(
     let parent = |port: &LogicalSwitchPort| port.parent_name.clone().unwrap_or_default();
     let chooses = |port: &LogicalSwitchPort| port.tag_request == Some(0);
     for port in wanted.values_mut().filter(|port| !chooses(port)) {
-        if let Some(tag) = port.tag_request {
-            port.tag = Some(tag);
-        }
+        port.tag = port.tag_request.or(port.tag);
         let tags = taken.entry(parent(port)).or_default();
         tags.extend(port.tag);
     }
     let mut waiting = Vec::new();
-    for (uuid, port) in wanted.iter() {
+    for port in wanted.values_mut() {
         if !chooses(port) || parent(port).is_empty() {
             continue;
         }
         let tags = taken.entry(parent(port)).or_default();
-        match port.tag.is_some_and(|tag| tags.insert(tag)) {
-            true => {}
-            false => waiting.push(*uuid),
+        if !port.tag.is_some_and(|tag| tags.insert(tag)) {
+            waiting.push(port);
         }
     }
-    for uuid in waiting {
-        let Some(port) = wanted.get_mut(&uuid) else {
-            continue;
-        };
+    for port in waiting {
         let tags = taken.entry(parent(port)).or_default();
         port.tag = (1..=4095).find(|tag| !tags.contains(tag));
         match port.tag {
@@ -279,17 +270,10 @@ fn allocate_tags(
 
 fn store<T: Table>(rows: &mut BTreeMap<Uuid, Box<T>>, change: &RowChange) {
     rows.remove(&change.uuid);
-    let read: Option<Result<T, ColumnError>> =
-        change.row.as_ref().map(|row| T::from_row(change.uuid, row));
+    let read = change.row.as_ref().map(|row| T::from_row(change.uuid, row));
     if let Some(Ok(row)) = read {
         rows.insert(change.uuid, Box::new(row));
     }
-}
-
-/// The addresses of a subnet that can be allocated: all but the network address, the broadcast
-/// address, and the first one, which is a router's by convention.
-fn usable(subnet: Ipv4Net) -> impl Iterator<Item = Ipv4Addr> {
-    subnet.hosts().skip(1)
 }
 
 const DYNAMIC: &str = "dynamic";

@@ -43,7 +43,7 @@
 mod cluster;
 mod config;
 pub(crate) mod edge;
-mod explain;
+pub(crate) mod explain;
 mod ipam;
 pub(crate) mod objects;
 mod policies;
@@ -335,11 +335,6 @@ impl Index {
     /// All diagnostics, as of the last [`Index::translate`].
     pub fn diagnostics(&self) -> impl Iterator<Item = Diagnostic> {
         self.problems.all().cloned()
-    }
-
-    /// How far the migration is, and its next step. `None` without a migration.
-    pub(crate) fn migration_progress(&self) -> Option<String> {
-        self.migration.progress()
     }
 
     fn apply_namespace(&mut self, namespace: &core::Namespace) {

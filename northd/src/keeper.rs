@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use thiserror::Error;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 use tracing::{debug, warn};
 use uuid::Uuid;
 use weft_ovsdb::{Connection, Event, Monitor, Operation};
 use weft_schema::internal::settings::Features;
 use weft_stream::LogLimit;
-use weft_stream::internal::LastingProblems;
+use weft_stream::internal::{LastingProblems, sleep_until};
 use weft_untrusted::ProblemQueue;
 use weft_untrusted::internal::Backoff;
 
@@ -45,7 +45,8 @@ pub enum DatabaseError {
 pub(crate) struct Keeper {
     nb: Connection,
     monitor: Monitor,
-    northbound: Northbound,
+    /// The rows of the database. Nothing can be submitted before they are known.
+    pub(crate) northbound: Northbound,
     /// The settings in `NB_Global`. `None` if that row is left to users.
     global: Option<GlobalSettings>,
     /// Receives `true` once the database has all rows.
@@ -91,13 +92,11 @@ impl Keeper {
 
     /// Waits for the next reason to call [`Keeper::observe`]. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Wake, DatabaseError> {
-        let retry_at = self.retry_at;
-        let retry = async { sleep_until(retry_at.unwrap_or_else(Instant::now)).await };
-        tokio::pin!(retry);
+        let retry_at = self.retry_at.map(Instant::into_std);
         loop {
             tokio::select! {
                 event = self.monitor.next() => return event.map(Wake::Event).ok_or(DatabaseError::Closed),
-                () = &mut retry, if retry_at.is_some() => return Ok(Wake::Retry),
+                () = sleep_until(retry_at) => return Ok(Wake::Retry),
                 () = held_back(&self.clashes) => self.log_clashes(),
             }
         }
@@ -147,26 +146,6 @@ impl Keeper {
         }
     }
 
-    /// Returns whether the rows of the database are known. Nothing can be submitted before.
-    pub(crate) fn is_known(&self) -> bool {
-        self.northbound.is_known()
-    }
-
-    /// The rows of the database.
-    pub(crate) fn northbound(&self) -> &Northbound {
-        &self.northbound
-    }
-
-    /// Notes that the index has changed these rows.
-    pub(crate) fn mark_dirty(&mut self, rows: impl IntoIterator<Item = Uuid>) {
-        self.northbound.mark_dirty(rows);
-    }
-
-    /// Notes that any row may have changed.
-    pub(crate) fn mark_all_dirty(&mut self, desired: &BTreeMap<Uuid, Row>) {
-        self.northbound.mark_all_dirty(desired);
-    }
-
     /// Submits what is missing, together with other operations, as one transaction. Does nothing
     /// while it waits to retry a failed one. Returns whether the database has all rows.
     pub(crate) async fn submit(
@@ -191,36 +170,25 @@ impl Keeper {
         let mut operations = std::mem::take(&mut plan.operations);
         operations.extend(other);
         operations.extend(self.global.iter().flat_map(GlobalSettings::operations));
-        if operations.is_empty() {
-            self.northbound.carried_out(plan);
-            self.announce_synchronized();
-            return true;
-        }
-        let count = operations.len();
-        match self.nb.transact(operations).await {
-            Ok(_) => {
-                debug!(operations = count, "northbound database: written");
-                self.northbound.carried_out(plan);
-                self.backoff.reset();
-                self.announce_synchronized();
-                true
-            }
-            Err(error) => {
+        if !operations.is_empty() {
+            let count = operations.len();
+            if let Err(error) = self.nb.transact(operations).await {
                 let wait = self.backoff.fail_with_jitter(rand::random());
                 self.retry_at = Instant::now().checked_add(wait);
                 warn!(%error, ?wait, "northbound database: not written; trying again");
                 let message =
                     format!("northd cannot write to it, so no change takes effect: {error}");
                 self.problems.set([message]);
-                false
+                return false;
             }
+            debug!(operations = count, "northbound database: written");
+            self.backoff.reset();
         }
-    }
-
-    fn announce_synchronized(&mut self) {
+        self.northbound.carried_out(plan);
         if let Some(synchronized) = self.synchronized.take() {
             synchronized.send_replace(true);
         }
+        true
     }
 }
 
@@ -319,11 +287,11 @@ mod tests {
         for desired in [all, none] {
             let event = keeper.next().await.unwrap();
             keeper.observe(event, desired);
-            keeper.mark_all_dirty(desired);
+            keeper.northbound.mark_all_dirty(desired);
             assert!(keeper.submit(desired, Vec::new()).await);
         }
         let deletion = keeper.next().await.unwrap();
-        keeper.mark_all_dirty(all);
+        keeper.northbound.mark_all_dirty(all);
         assert!(keeper.submit(all, Vec::new()).await);
         keeper.observe(deletion, all);
         assert!(keeper.submit(all, Vec::new()).await);

@@ -38,6 +38,7 @@ pub mod standalone;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::index::edge::bgp::{Origin, RouteTable, Session};
+    pub use crate::index::explain::{labels_of_pod, migration_progress, node_with};
     pub use crate::index::resource::{Custom, Resource};
     pub use crate::index::row::Row;
     pub use crate::index::trial::Trial;
@@ -49,22 +50,6 @@ pub mod internal {
     pub use crate::kubernetes::run::{Replica, run_replica};
     pub use crate::standalone::manifest::repository::read_manifests;
     pub use crate::standalone::run::run_from_files;
-
-    /// Returns the labels of a pod. `None` if there is no such pod.
-    #[must_use]
-    pub fn labels_of_pod<'a>(
-        index: &'a crate::index::Index,
-        namespace: &str,
-        name: &str,
-    ) -> Option<&'a std::collections::BTreeMap<String, String>> {
-        index.labels_of_pod(namespace, name)
-    }
-
-    /// Returns the name of the Node that has an address.
-    #[must_use]
-    pub fn node_with(index: &crate::index::Index, address: std::net::IpAddr) -> Option<&str> {
-        index.node_with(address)
-    }
 
     /// Like [`Index::new`](crate::index::Index::new), with features.
     ///
@@ -81,12 +66,6 @@ pub mod internal {
     #[must_use]
     pub fn workload_of(pod: &crate::index::Pod) -> Option<&str> {
         pod.workload()
-    }
-
-    /// Returns how far a migration from another network is, and its next step. `None` without one.
-    #[must_use]
-    pub fn migration_progress(index: &crate::index::Index) -> Option<String> {
-        index.migration_progress()
     }
 }
 

@@ -384,11 +384,7 @@ impl Northbound {
 fn merge(actual: &mut BTreeMap<String, String>, desired: &BTreeMap<String, String>) {
     let is_own = |key: &str| key.starts_with(keys::OWN_PREFIX) || OWN_KEYS.contains(&key);
     actual.retain(|key, _| !is_own(key));
-    actual.extend(
-        desired
-            .iter()
-            .map(|(key, value)| (key.clone(), value.clone())),
-    );
+    actual.extend(desired.clone());
 }
 
 fn is_owned(row: &Row) -> bool {

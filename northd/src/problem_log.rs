@@ -46,11 +46,12 @@ pub(crate) fn publish(
         .map(ToString::to_string)
         .collect();
     current.extend((more > 0).then(|| format!("{more} more; the log has them")));
-    lines.send_if_modified(|lines| {
-        let is_changed = *lines != current;
-        *lines = current;
-        is_changed
-    });
+    send_if_new(lines, current);
+}
+
+/// Replaces the value of a channel. Wakes its receivers only if the value has changed.
+pub(crate) fn send_if_new<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    sender.send_if_modified(|known| std::mem::replace(known, value) != *known);
 }
 
 /// Waits until the queue returns reports that it has held back. Never ends if there are none.

@@ -48,15 +48,9 @@ async fn serve(nb: &Connection, mut monitor: Monitor) -> Result<(), Closed> {
     let lasting = LastingProblems::of("Northbound database");
     let mut is_refused = false;
     loop {
-        let pause = async {
-            match is_refused {
-                true => tokio::time::sleep(PAUSE).await,
-                false => std::future::pending().await,
-            }
-        };
         tokio::select! {
             event = monitor.next() => allocation.observe(event.ok_or(Closed)?),
-            () = pause => {}
+            () = tokio::time::sleep(PAUSE), if is_refused => {}
             () = held_back(&problems) => {
                 log(&mut problems);
                 continue;

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use weft_expr::Mac;
 use weft_schema::{keys, nb::LogicalSwitch};
 
-use super::{Request, usable};
+use super::Request;
 
 /// The addresses of one logical switch.
 #[derive(Debug, Default)]
@@ -101,7 +101,7 @@ impl Pool {
         let ipv4_fits = match request.ipv4 {
             Some(wanted) => ipv4 == Some(wanted),
             None => {
-                ipv4.is_some() == self.gives_ipv4()
+                ipv4.is_some() == self.subnet.is_some()
                     && ipv4.is_none_or(|address| self.may_give(address))
             }
         };
@@ -126,14 +126,14 @@ impl Pool {
         request: &Request,
         port: Uuid,
     ) -> Result<Option<String>, String> {
-        let has_nothing = !self.gives_ipv4() && self.prefix.is_none() && !self.mac_only;
+        let has_nothing = self.subnet.is_none() && self.prefix.is_none() && !self.mac_only;
         if has_nothing && request.ipv4.is_none() && request.ipv6.is_none() {
             return Ok(None);
         }
         let ipv4 = match (request.ipv4, self.subnet) {
             (Some(address), _) => Some(address),
             (None, Some(subnet)) => {
-                let mut free = usable(subnet).filter(|address| self.may_give(*address));
+                let mut free = subnet.hosts().filter(|address| self.may_give(*address));
                 let free = free.find(|address| !self.addresses.contains(&IpAddr::V4(*address)));
                 Some(free.ok_or_else(|| {
                     format!("switch {:?} has no address of {subnet} left", self.name)
@@ -146,11 +146,8 @@ impl Pool {
             None => self.free_mac(ipv4, port),
         };
         let ipv6 = request.ipv6.or(self.derived(&mac));
-        let addresses: Vec<IpAddr> = ipv4
-            .map(IpAddr::V4)
-            .into_iter()
-            .chain(ipv6.map(IpAddr::V6))
-            .collect();
+        let addresses = [ipv4.map(IpAddr::V4), ipv6.map(IpAddr::V6)];
+        let addresses = Vec::from_iter(addresses.into_iter().flatten());
         for address in &addresses {
             if !self.addresses.insert(*address) {
                 return Err(format!(
@@ -165,11 +162,8 @@ impl Pool {
         Ok(Some(words.join(" ")))
     }
 
-    fn gives_ipv4(&self) -> bool {
-        self.subnet.is_some()
-    }
-
-    /// Returns whether an address may be allocated at all.
+    /// Returns whether an address may be allocated at all. The first address of a host is a
+    /// router's by convention.
     fn may_give(&self, address: Ipv4Addr) -> bool {
         let Some(subnet) = self.subnet else {
             return false;

@@ -2,6 +2,7 @@
 //! addresses are left.
 
 use std::cmp::Reverse;
+use std::net::IpAddr;
 
 use super::Index;
 use super::objects::id::{PodId, ServiceId};
@@ -42,17 +43,6 @@ impl Index {
         })
     }
 
-    pub(crate) fn labels_of_pod(&self, namespace: &str, name: &str) -> Option<&LabelSet> {
-        self.labels.of_pod(&PodId::new(namespace, name))
-    }
-
-    /// Returns the name of the Node that has an address.
-    pub(crate) fn node_with(&self, address: std::net::IpAddr) -> Option<&str> {
-        let mut nodes = self.hosts.nodes().iter();
-        let (name, _) = nodes.find(|(_, node)| node.addresses.contains(&address))?;
-        Some(name)
-    }
-
     /// Returns whether a Service exists and has no virtual address.
     #[must_use]
     pub fn is_headless(&self, namespace: &str, name: &str) -> bool {
@@ -72,4 +62,22 @@ impl Index {
         let families = families.into_iter().flatten();
         families.map(|family| (family, all, used)).collect()
     }
+}
+
+/// Returns the labels of a pod. `None` if there is no such pod.
+#[must_use]
+pub fn labels_of_pod<'a>(index: &'a Index, namespace: &str, name: &str) -> Option<&'a LabelSet> {
+    index.labels.of_pod(&PodId::new(namespace, name))
+}
+
+/// Returns the name of the Node that has an address.
+#[must_use]
+pub fn node_with(index: &Index, address: IpAddr) -> Option<&str> {
+    index.hosts.node_with(address)
+}
+
+/// Returns how far a migration from another network is, and its next step. `None` without one.
+#[must_use]
+pub fn migration_progress(index: &Index) -> Option<String> {
+    index.migration.progress()
 }

@@ -40,22 +40,13 @@ impl Catalog {
 pub(super) async fn watch_catalog(client: kube::Client, catalog: watch::Sender<Catalog>) {
     let mut known = None;
     loop {
-        match ask(&client, known.as_ref()).await {
-            Ok(Some(answer)) => {
-                known = answer.tag;
-                catalog.send_replace(answer.catalog);
-            }
+        match ask(&client, &mut known).await {
+            Ok(Some(new)) => _ = catalog.send_replace(new),
             Ok(None) => {}
             Err(error) => debug!(%error, "API server: cannot list its kinds; trying again"),
         }
         sleep(PAUSE).await;
     }
-}
-
-struct Answer {
-    /// Identifies this answer. The API server repeats it only if it has changed.
-    tag: Option<HeaderValue>,
-    catalog: Catalog,
 }
 
 #[derive(Debug, Error)]
@@ -70,13 +61,14 @@ enum AskError {
     Unreadable(#[from] serde_json::Error),
 }
 
-/// Asks for the catalog. Returns `None` if it is still the one with the tag `known`.
+/// Asks for the catalog. Returns `None` if it is still the one with the tag `known`. Otherwise
+/// replaces `known`, because the API server repeats an answer only if its tag has changed.
 async fn ask(
     client: &kube::Client,
-    known: Option<&HeaderValue>,
-) -> Result<Option<Answer>, AskError> {
+    known: &mut Option<HeaderValue>,
+) -> Result<Option<Catalog>, AskError> {
     let mut request = Request::get("/apis").header(ACCEPT, ACCEPT_AGGREGATED_DISCOVERY_V2);
-    if let Some(known) = known {
+    if let Some(known) = known.as_ref() {
         request = request.header(IF_NONE_MATCH, known);
     }
     let answer = client.send(request.body(Body::empty())?).await?;
@@ -88,7 +80,8 @@ async fn ask(
     let tag = answer.headers().get(ETAG).cloned();
     let body = answer.into_body().collect().await?.to_bytes();
     let catalog = read(&serde_json::from_slice(&body)?);
-    Ok(Some(Answer { tag, catalog }))
+    *known = tag;
+    Ok(Some(catalog))
 }
 
 fn read(list: &APIGroupDiscoveryList) -> Catalog {

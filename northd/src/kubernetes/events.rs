@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use kube::Client;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 use weft_events::Events;
+use weft_stream::internal::sleep_until;
 
 use crate::diagnostic::Diagnostic;
 
@@ -28,8 +29,7 @@ pub(super) async fn publish(client: Client, mut changes: mpsc::Receiver<Change>)
     let events = Events::new(client);
     let mut waiting: VecDeque<(Instant, Diagnostic)> = VecDeque::new();
     loop {
-        let next = waiting.front().map(|(at, _)| *at);
-        let due = async { sleep_until(next.unwrap_or_else(Instant::now)).await };
+        let next = waiting.front().map(|(at, _)| at.into_std());
         tokio::select! {
             change = changes.recv() => match change {
                 Some(Change::Reported(problem)) => {
@@ -41,7 +41,7 @@ pub(super) async fn publish(client: Client, mut changes: mpsc::Receiver<Change>)
                 Some(Change::Withdrawn) => waiting.clear(),
                 None => return,
             },
-            () = due, if next.is_some() => {
+            () = sleep_until(next) => {
                 if let Some((_, problem)) = waiting.pop_front() {
                     publish_one(&events, &problem).await;
                 }

@@ -237,13 +237,9 @@ where
     });
     // A patch replaces all fields of its manager, so the annotation of each secondary interface has
     // a manager of its own. The interface's name follows the second dot of the key.
-    let manager = match note
-        .key
-        .split_once('.')
-        .and_then(|(_, rest)| rest.split_once('.'))
-    {
+    let manager = match note.key.splitn(3, '.').nth(2) {
         _ if note.key == index::NETWORK_STATUS => STATUS_MANAGER.to_owned(),
-        Some((_, interface)) => format!("{MANAGER}-{interface}"),
+        Some(interface) => format!("{MANAGER}-{interface}"),
         None => MANAGER.to_owned(),
     };
     // A conflict with another manager is overridden, because no other program assigns these

@@ -101,13 +101,10 @@ impl Optional {
             let group = format!("{}/{version}", self.0.api.group);
             loop {
                 match client.list_api_group_resources(&group).await {
-                    Ok(list) => {
-                        let mut resources = list.resources.iter();
-                        match resources.any(|resource| resource.name == self.0.plural) {
-                            true => return Some(version),
-                            false => break,
-                        }
+                    Ok(list) if list.resources.iter().any(|it| it.name == self.0.plural) => {
+                        return Some(version);
                     }
+                    Ok(_) => break,
                     Err(kube::Error::Api(status)) if status.code == 404 => break,
                     Err(error) => {
                         debug!(%error, "API server: no answer about {group}; trying again");

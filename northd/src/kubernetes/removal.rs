@@ -14,6 +14,7 @@ use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use kube::Error::BuildRequest;
 use kube::api::{GetParams, ListParams, Patch, PatchParams, Request};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
@@ -81,11 +82,8 @@ where
     loop {
         let list = objects.list(&page).await?;
         let outcomes = stream::iter(list.items).map(|object| async move {
-            (
-                object.namespace(),
-                object.name_any(),
-                clean(client, object, patch).await,
-            )
+            let (namespace, name) = (object.namespace(), object.name_any());
+            (namespace, name, clean(client, object, patch).await)
         });
         let mut outcomes = outcomes.buffer_unordered(AT_A_TIME);
         while let Some((namespace, name, outcome)) = outcomes.next().await {
@@ -117,23 +115,14 @@ where
     let path = Request::new(K::url_path(&(), object.namespace().as_deref()));
     let (name, mut conflicts) = (object.name_any(), 0..CONFLICTS_MAX);
     while let Some(patch) = patch(&object) {
-        let write = path.patch_subresource(
-            "status",
-            &name,
-            &PatchParams::default(),
-            &Patch::Merge(patch),
-        );
-        match client
-            .request_text(write.map_err(kube::Error::BuildRequest)?)
-            .await
-        {
+        let (terms, patch) = (PatchParams::default(), Patch::Merge(patch));
+        let write = path.patch_subresource("status", &name, &terms, &patch);
+        match client.request_text(write.map_err(BuildRequest)?).await {
             Err(kube::Error::Api(status)) if status.code == 409 && conflicts.next().is_some() => {}
             outcome => return outcome.map(drop),
         }
         let read = path.get(&name, &GetParams::default());
-        object = client
-            .request(read.map_err(kube::Error::BuildRequest)?)
-            .await?;
+        object = client.request(read.map_err(BuildRequest)?).await?;
     }
     Ok(())
 }

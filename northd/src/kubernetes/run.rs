@@ -23,8 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
 use weft_schema::internal::kinds::Kind;
-use weft_schema::internal::settings::Features;
-use weft_schema::internal::settings::SetupNeeds;
+use weft_schema::internal::settings::{Features, SetupNeeds};
 use weft_untrusted::ProblemQueue;
 
 use super::catch_up::{CatchUp, Progress};
@@ -38,7 +37,7 @@ use crate::index::edge::bgp::RouteTable;
 use crate::index::{self, ConfigError, Index};
 use crate::inquiry::{self, Inquiries, Inquiry};
 use crate::keeper::{self, DatabaseError, Keeper};
-use crate::problem_log::{held_back, publish};
+use crate::problem_log::{held_back, publish, send_if_new};
 
 /// Configuration of [`run_kubernetes`].
 #[derive(Clone, Debug)]
@@ -274,13 +273,13 @@ impl Task {
             if !self.listing.is_listing("Pod") && self.catch_up.take_done() {
                 self.start_leading();
             }
-            if self.keeper.is_known() && self.listing.is_complete() {
+            if self.keeper.northbound.is_known() && self.listing.is_complete() {
                 self.translate();
                 self.report_problems();
                 if !std::mem::replace(&mut self.has_compared, true) {
                     // Rows of objects that were deleted before this index started are not among its
                     // changes.
-                    self.keeper.mark_all_dirty(self.index.desired());
+                    self.keeper.northbound.mark_all_dirty(self.index.desired());
                 }
                 let revision = self.revision.as_ref().map(Revision::operations);
                 let rows = self.index.desired();
@@ -361,14 +360,12 @@ impl Task {
     /// routes.
     fn translate(&mut self) {
         let translation = self.index.step();
-        if !translation.changes.is_empty() {
-            debug!(
-                rows = translation.changes.len(),
-                "API server: rows to change"
-            );
+        let rows = translation.changes.len();
+        if rows > 0 {
+            debug!(rows, "API server: rows to change");
         }
-        self.keeper
-            .mark_dirty(translation.changes.iter().map(|change| change.uuid));
+        let changed = translation.changes.iter().map(|change| change.uuid);
+        self.keeper.northbound.mark_dirty(changed);
         if self.is_leader {
             for note in translation.notes {
                 self.notes.want(note);
@@ -406,14 +403,6 @@ impl Task {
             sender.send_if_modified(|table| self.index.update_routes(table));
         }
     }
-}
-
-fn send_if_new<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
-    sender.send_if_modified(|known| {
-        let is_changed = *known != value;
-        *known = value;
-        is_changed
-    });
 }
 
 /// Number of changes that are translated in one step if they have arrived already.

@@ -171,7 +171,7 @@ impl Task {
                     Err(_) => has_nodes = false,
                 },
             }
-            if !self.keeper.is_known() {
+            if !self.keeper.northbound.is_known() {
                 continue;
             }
             if std::mem::take(&mut self.is_stale) {
@@ -210,7 +210,7 @@ impl Task {
         let records = match std::mem::replace(&mut self.is_restored, true) {
             true => Vec::new(),
             false => {
-                let northbound = self.keeper.northbound();
+                let northbound = &self.keeper.northbound;
                 self.index.restore_hosts(northbound.hosts());
                 self.index.restore_identities(northbound.identities());
                 self.index.restore_services(northbound.balancers());
@@ -240,14 +240,12 @@ impl Task {
         self.index.set_nodes(nodes.iter().map(|node| &**node));
         self.index.reset_resources(objects, records);
         let translation = self.index.step();
-        if !translation.changes.is_empty() {
-            info!(
-                rows = translation.changes.len(),
-                "manifests: rows to change"
-            );
+        let rows = translation.changes.len();
+        if rows > 0 {
+            info!(rows, "manifests: rows to change");
         }
-        self.keeper
-            .mark_dirty(translation.changes.iter().map(|change| change.uuid));
+        let changed = translation.changes.iter().map(|change| change.uuid);
+        self.keeper.northbound.mark_dirty(changed);
         if let Some(sender) = &self.routes {
             sender.send_if_modified(|table| self.index.update_routes(table));
         }

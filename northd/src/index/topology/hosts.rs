@@ -116,6 +116,13 @@ impl Hosts {
         self.nodes.contains_key(name)
     }
 
+    /// Returns the name of the first node that has an address as its own.
+    pub(crate) fn node_with(&self, address: IpAddr) -> Option<&str> {
+        let mut nodes = self.nodes.iter();
+        let (name, _) = nodes.find(|(_, node)| node.addresses.contains(&address))?;
+        Some(name)
+    }
+
     /// Returns a node if it can announce an address to other machines: its host has a port, the
     /// controller connects to it, and it is not being deleted.
     pub(crate) fn usable_node(&self, name: &str) -> Option<&Node> {

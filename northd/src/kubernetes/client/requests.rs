@@ -59,7 +59,7 @@ async fn send(
             Ok(Err(error)) => cause(&error),
             Err(_) => format!("no answer in {limit:?}"),
         };
-        servers.give_up(&chosen);
+        servers.forget(chosen.search);
         let (method, url, path) = (&head.method, &chosen.server.url, head.uri.path());
         failure = format!("{method} {url}{path}: {reason}");
         if let Some(permit) = FAILURES.permit(Instant::now()) {

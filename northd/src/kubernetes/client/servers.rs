@@ -34,7 +34,7 @@ pub(super) struct Servers {
 /// The server to use, from the search with this number.
 pub(super) struct Chosen {
     pub(super) server: Server,
-    search: u64,
+    pub(super) search: u64,
 }
 
 type Search = Shared<BoxFuture<'static, Result<Server, String>>>;
@@ -58,12 +58,9 @@ impl Servers {
         Ok(Chosen { server, search })
     }
 
-    /// Makes the next request search again, because one to this server has failed.
-    pub(super) fn give_up(&self, chosen: &Chosen) {
-        self.forget(chosen.search);
-    }
-
-    fn forget(&self, number: u64) {
+    /// Makes the next request search again, because the search with this number or a request to its
+    /// server has failed.
+    pub(super) fn forget(&self, number: u64) {
         let mut search = self.search.lock().unwrap_or_else(PoisonError::into_inner);
         if search.0 == number {
             *search = (number.wrapping_add(1), None);

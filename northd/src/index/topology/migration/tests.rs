@@ -196,10 +196,10 @@ fn the_progress_names_the_next_step() {
         (node(2, "weft", "weft"), "Remove the old network"),
     ] {
         index.apply(object);
-        let progress = index.migration_progress().unwrap();
+        let progress = index.migration.progress().unwrap();
         assert!(progress.contains(expected), "{progress}");
     }
-    assert_eq!(Index::new(config()).unwrap().migration_progress(), None);
+    assert_eq!(Index::new(config()).unwrap().migration.progress(), None);
 }
 
 proptest! {

@@ -243,7 +243,7 @@ async fn the_database_gets_the_groups_and_loses_them_again() {
             let (mut keeper, rows) = (connect().await.unwrap(), index.desired());
             let snapshot = keeper.next().await.unwrap();
             keeper.observe(snapshot, rows);
-            let plan = keeper.northbound().plan(rows);
+            let plan = keeper.northbound.plan(rows);
             assert_eq!(plan.operations.is_empty(), is_complete, "{plan:?}");
             assert!(keeper.submit(rows, Vec::new()).await);
         }
