@@ -6,6 +6,7 @@
 use std::fmt;
 
 use uuid::Uuid;
+use weft_schema::Table;
 
 /// A problem of one row, or of all rows of a kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -23,6 +24,17 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
+    /// Returns a diagnostic about a column of a row. `name` is empty if the table has no names.
+    pub(crate) fn of<R: Table>(row: &R, name: &str, column: &'static str, message: String) -> Self {
+        Diagnostic {
+            table: R::NAME,
+            uuid: row.uuid(),
+            name: name.to_owned(),
+            column,
+            message,
+        }
+    }
+
     /// Returns the table and the row's name, or its UUID if it has no name.
     #[must_use]
     pub fn object(&self) -> String {

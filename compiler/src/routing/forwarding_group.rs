@@ -170,13 +170,7 @@ fn report(
     column: &'static str,
     message: String,
 ) {
-    reader.diagnose(Diagnostic {
-        table: nb::ForwardingGroup::NAME,
-        uuid: row.uuid,
-        name: row.name.clone(),
-        column,
-        message,
-    });
+    reader.diagnose(Diagnostic::of(row, &row.name, column, message));
 }
 
 /// The column with a fault, and the message.

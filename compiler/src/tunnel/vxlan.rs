@@ -19,8 +19,6 @@
 
 use openflow_rs::{Action, Field, Match, Subfield};
 use uuid::Uuid;
-use weft_schema::Table as _;
-use weft_schema::nb::LogicalSwitchPort;
 
 use crate::cells::cell::{self, Reader};
 use crate::compiler::Compiler;
@@ -102,13 +100,8 @@ pub(crate) fn check_node(reader: &mut Reader<'_>, draft: &mut Draft, node: &Node
     // A node without a host is still being set up.
     let host = reader.first(cell::HostsAt(node.clone()));
     if let Some(row) = host.and_then(|it| reader.read(cell::SwitchPortRow(it)).cloned()) {
-        reader.diagnose(Diagnostic {
-            table: LogicalSwitchPort::NAME,
-            uuid: row.uuid,
-            name: row.name.clone(),
-            column: "options",
-            message: format!("{node} {fault}"),
-        });
+        let message = format!("{node} {fault}");
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "options", message));
     }
     false
 }

@@ -366,13 +366,7 @@ fn id_of(gateway: &NodeName) -> Uuid {
 }
 
 fn report(reader: &mut Reader<'_>, row: &nb::HaChassisGroup, message: String) {
-    reader.diagnose(Diagnostic {
-        table: "HA_Chassis_Group",
-        uuid: row.uuid,
-        name: row.name.clone(),
-        column: "external_ids",
-        message,
-    });
+    reader.diagnose(Diagnostic::of(row, &row.name, "external_ids", message));
 }
 
 /// The default. At 100 ms, a switch that takes 100,000 flows is mistaken for a dead one.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use etherparse::icmpv6::{PrefixInformation, RouterAdvertisementHeader};
 use ipnet::{IpNet, Ipv6Net};
 use uuid::Uuid;
-use weft_schema::{Table as _, keys, nb};
+use weft_schema::keys;
 
 use super::model::Advertisement;
 use crate::cells::cell::{self, Reader};
@@ -24,13 +24,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Advertise
     let row = reader.read(cell::RouterPortRow(uuid)).cloned()?;
     let port = reader.read(cell::ParsedRouterPort(uuid)).cloned()?;
     let advertisement = read(&row.ipv6_ra_configs, &port, &mut |message| {
-        reader.diagnose(Diagnostic {
-            table: nb::LogicalRouterPort::NAME,
-            uuid,
-            name: row.name.clone(),
-            column: "ipv6_ra_configs",
-            message,
-        });
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "ipv6_ra_configs", message));
     })?;
     if let Link::Switch { switch, .. } = port.link
         && owns_mac(reader, uuid, &port.link, port.mac)
@@ -54,15 +48,10 @@ pub(crate) fn of_switch(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<[Uu
         reader.demand(cell::PlacedUnit(Unit::Solicitations(*port)));
     }
     if ports.len() > ROUTERS_MAX {
-        reader.diagnose(Diagnostic {
-            table: nb::LogicalSwitch::NAME,
-            uuid: switch,
-            name: row.name.clone(),
-            column: "ports",
-            message: format!(
-                "only {ROUTERS_MAX} of its routers send advertisements; clear ipv6_ra_configs of the others"
-            ),
-        });
+        let message = format!(
+            "only {ROUTERS_MAX} of its routers send advertisements; clear ipv6_ra_configs of the others"
+        );
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "ports", message));
     }
     ports.truncate(ROUTERS_MAX);
     ports.sort_unstable();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::{Table as _, keys, nb};
+use weft_schema::{keys, nb};
 
 use super::model::{FIRMWARE_BOOT_FILE, NEXT_SERVER, Options, Subnet};
 use super::value::{
@@ -78,13 +78,7 @@ const SECONDS: Convert = number::<0, { u32::MAX }>;
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Subnet>> {
     let row = reader.read(cell::DhcpOptionsRow(uuid)).cloned()?;
     let mut report = |column, message| {
-        reader.diagnose(Diagnostic {
-            table: nb::DhcpOptions::NAME,
-            uuid,
-            name: String::new(),
-            column,
-            message,
-        });
+        reader.diagnose(Diagnostic::of(&*row, "", column, message));
     };
     let Some(cidr) = parse_prefix(&row.cidr) else {
         let remedy = "write a network such as 10.0.0.0/24, or its ports get no reply";

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_schema::{Table as _, keys, nb};
+use weft_schema::keys;
 
 use super::model::DnsRecord;
 use crate::cells::cell::{self, Reader};
@@ -25,13 +25,10 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[DnsRecor
     for (name, value) in &row.records {
         match DnsRecord::parse(name, value, is_owned) {
             Ok(record) => records.push(record),
-            Err(remedy) => reader.diagnose(Diagnostic {
-                table: nb::Dns::NAME,
-                uuid,
-                name: String::new(),
-                column: "records",
-                message: ignored(name, value, remedy),
-            }),
+            Err(remedy) => {
+                let message = ignored(name, value, remedy);
+                reader.diagnose(Diagnostic::of(&*row, "", "records", message));
+            }
         }
     }
     Some(records.into())

@@ -24,13 +24,7 @@ pub(crate) fn activation(
     let target = requested_nodes(requested).1;
     let unknown_target = target.filter(|it| known(reader, it).is_none());
     let mut report = |message| {
-        reader.diagnose(Diagnostic {
-            table: "Logical_Switch_Port",
-            uuid: row.uuid,
-            name: row.name.clone(),
-            column: "options",
-            message,
-        });
+        reader.diagnose(Diagnostic::of(row, &row.name, "options", message));
     };
     if let Some(third) = listed_nodes(requested).nth(2) {
         report(format!(

@@ -29,15 +29,10 @@ pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid) -> Option<FloodReach>
     }
     let nodes = reader.count(cell::NodesOfSwitch(switch));
     if nodes > NODES_MAX {
-        reader.diagnose(Diagnostic {
-            table: "Logical_Switch",
-            uuid: switch,
-            name: row.name.clone(),
-            column: "ports",
-            message: format!(
-                "the ports are on more than {NODES_MAX} nodes, so broadcast and multicast stay on the sender's node; to accept that, annotate the namespace with weft.dev/multicast=false, or set external_ids:{MULTICAST}=false"
-            ),
-        });
+        let message = format!(
+            "the ports are on more than {NODES_MAX} nodes, so broadcast and multicast stay on the sender's node; to accept that, annotate the namespace with weft.dev/multicast=false, or set external_ids:{MULTICAST}=false"
+        );
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "ports", message));
         return Some(FloodReach::OwnNode);
     }
     if nodes < 2 || !reader.is_empty(cell::LocalnetsOf(switch)) {

@@ -52,13 +52,10 @@ pub(crate) fn check(reader: &mut Reader<'_>, set: Uuid) {
         0 => String::new(),
         count => format!(", like {count} more"),
     };
-    reader.diagnose(Diagnostic {
-        table: "Address_Set",
-        uuid: set,
-        name: row.name.clone(),
-        column: "addresses",
-        message: format!("{first:?} matches no packet{others}; write an address, a MAC, or a network such as 10.0.0.0/24"),
-    });
+    let message = format!(
+        "{first:?} matches no packet{others}; write an address, a MAC, or a network such as 10.0.0.0/24"
+    );
+    reader.diagnose(Diagnostic::of(&*row, &row.name, "addresses", message));
 }
 
 /// Parses a member of a set for a field of `width` bits: 32 for IPv4, 128 for IPv6, 48 for a MAC.

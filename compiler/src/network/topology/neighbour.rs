@@ -87,13 +87,8 @@ pub(crate) fn age(reader: &mut Reader<'_>, router: Uuid) -> Option<u16> {
     let times = entries.map(|it| it.rsplit(':').next()?.trim().parse().ok());
     let times: Option<Vec<u32>> = times.collect();
     if times.is_none() {
-        reader.diagnose(Diagnostic {
-            table: "Logical_Router",
-            uuid: router,
-            name: row.name.clone(),
-            column: "options",
-            message: format!("{AGE}={text:?} is ignored; write a number of seconds"),
-        });
+        let message = format!("{AGE}={text:?} is ignored; write a number of seconds");
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "options", message));
     }
     times?
         .into_iter()

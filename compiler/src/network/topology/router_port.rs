@@ -28,13 +28,7 @@ pub(crate) fn diagnostic(
     column: &'static str,
     message: String,
 ) -> Diagnostic {
-    Diagnostic {
-        table: "Logical_Router_Port",
-        uuid: row.uuid,
-        name: row.name.clone(),
-        column,
-        message,
-    }
+    Diagnostic::of(row, &row.name, column, message)
 }
 
 /// The column `networks`, parsed.

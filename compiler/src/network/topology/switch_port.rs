@@ -29,13 +29,7 @@ pub(crate) fn diagnostic(
     column: &'static str,
     message: String,
 ) -> Diagnostic {
-    Diagnostic {
-        table: "Logical_Switch_Port",
-        uuid: row.uuid,
-        name: row.name.clone(),
-        column,
-        message,
-    }
+    Diagnostic::of(row, &row.name, column, message)
 }
 
 /// Parses a row, and claims its MACs and addresses.

@@ -65,11 +65,7 @@ fn report(
     row: &nb::StaticMacBinding,
     (column, message): (&'static str, String),
 ) {
-    reader.diagnose(Diagnostic {
-        table: "Static_MAC_Binding",
-        uuid: row.uuid,
-        name: format!("{} {}", row.logical_port, row.ip),
-        column,
-        message: format!("the row is ignored: {message}"),
-    });
+    let name = format!("{} {}", row.logical_port, row.ip);
+    let message = format!("the row is ignored: {message}");
+    reader.diagnose(Diagnostic::of(row, &name, column, message));
 }

@@ -436,11 +436,6 @@ fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Branch
 }
 
 fn diagnostic(row: &nb::Acl, message: String) -> Diagnostic {
-    Diagnostic {
-        table: "ACL",
-        uuid: row.uuid,
-        name: row.name.clone().unwrap_or_default(),
-        column: "match",
-        message,
-    }
+    let name = row.name.as_deref().unwrap_or_default();
+    Diagnostic::of(row, name, "match", message)
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_expr::PortSymbol;
 use weft_schema::internal::mirror::Tunnel;
-use weft_schema::{Table as _, nb};
+use weft_schema::nb;
 
 use super::model::{Mirror, Rule, Sink, Tunnels};
 use crate::cells::cell::{self, Reader};
@@ -24,13 +24,8 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Mirror>> 
     let row = reader.read(cell::MirrorRow(uuid)).cloned()?;
     let read = sink(reader, &row).and_then(|sink| Ok((sink, rules(reader, &row)?)));
     let report = |(column, message)| {
-        reader.diagnose(Diagnostic {
-            table: nb::Mirror::NAME,
-            uuid,
-            name: row.name.clone(),
-            column,
-            message: format!("the mirror copies nothing: {message}"),
-        });
+        let message = format!("the mirror copies nothing: {message}");
+        reader.diagnose(Diagnostic::of(&*row, &row.name, column, message));
     };
     let (sink, rules) = read.map_err(report).ok()?;
     if let Sink::Port(port) = sink {
@@ -59,13 +54,7 @@ pub(crate) fn of_port(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<[Uuid]>
         false => (mirrors.len() > MIRRORS_MAX).then(|| format!("only {MIRRORS_MAX} mirrors apply")),
     };
     if let Some(message) = problem {
-        reader.diagnose(Diagnostic {
-            table: nb::LogicalSwitchPort::NAME,
-            uuid: port,
-            name: row.name.clone(),
-            column: "mirror_rules",
-            message,
-        });
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "mirror_rules", message));
     }
     mirrors.truncate(MIRRORS_MAX);
     let node = reader.read(cell::Place(port))?.node.clone();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{PortSymbol, Symbol};
-use weft_schema::{Table as _, nb};
+use weft_schema::nb;
 
 use super::flow::{add_metered, nodes_of_port};
 use crate::cells::cell::{self, Reader};
@@ -30,13 +30,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         return;
     };
     let limit = read(&row).unwrap_or_else(|message| {
-        reader.diagnose(Diagnostic {
-            table: nb::LogicalSwitchPort::NAME,
-            uuid,
-            name: row.name.clone(),
-            column: "options",
-            message: format!("the rate is not limited: {message}"),
-        });
+        let message = format!("the rate is not limited: {message}");
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "options", message));
         None
     });
     let port = reader.read(cell::SwitchPort(uuid)).cloned();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{Expr, PortSymbol};
-use weft_schema::{Table as _, nb};
+use weft_schema::nb;
 
 use super::model::Rule;
 use crate::cells::cell::{self, Contribution, Obstacle, Reader};
@@ -22,13 +22,7 @@ use crate::policy::rule_match::{at_port, parse_with_members, unknown_port};
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Rule>> {
     let row = reader.read(cell::QosRow(uuid)).cloned()?;
     let report = |reader: &mut Reader<'_>, (column, message)| {
-        reader.diagnose(Diagnostic {
-            table: nb::Qos::NAME,
-            uuid,
-            name: String::new(),
-            column,
-            message,
-        });
+        reader.diagnose(Diagnostic::of(&*row, "", column, message));
     };
     let ignored = |(column, message)| (column, format!("the rule is ignored: {message}"));
     let rule = read(reader, &row).map_err(ignored);

@@ -19,13 +19,8 @@ use crate::routing::nat::model::{Nat, Others};
 
 /// A diagnostic about a translation that is ignored.
 pub(crate) fn diagnostic(row: &nb::Nat, column: &'static str, message: String) -> Diagnostic {
-    Diagnostic {
-        table: "NAT",
-        uuid: row.uuid,
-        name: format!("{} {} {}", row.kind, row.external_ip, row.logical_ip),
-        column,
-        message: format!("the row is ignored: {message}"),
-    }
+    let name = format!("{} {} {}", row.kind, row.external_ip, row.logical_ip);
+    Diagnostic::of(row, &name, column, format!("the row is ignored: {message}"))
 }
 
 /// Returns a diagnostic for a row that is still partly in effect.
@@ -35,13 +30,7 @@ pub(crate) fn remark(
     column: &'static str,
     message: String,
 ) -> Diagnostic {
-    Diagnostic {
-        table: "NAT",
-        uuid: row.uuid,
-        name: nat.external.to_string(),
-        column,
-        message,
-    }
+    Diagnostic::of(row, &nat.external.to_string(), column, message)
 }
 
 /// Returns the gateway port by which translated packets leave. `None` means any port,

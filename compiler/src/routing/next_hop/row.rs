@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Uuid;
-use weft_schema::{Table as _, nb};
+use weft_schema::nb;
 
 use super::model::{Ends, Session, watch_name};
 use crate::cells::cell::{self, Reader};
@@ -106,13 +106,8 @@ fn read(
 }
 
 fn report(reader: &mut Reader<'_>, row: &nb::Bfd, column: &'static str, message: String) {
-    reader.diagnose(Diagnostic {
-        table: nb::Bfd::NAME,
-        uuid: row.uuid,
-        name: format!("{} {}", row.logical_port, row.dst_ip),
-        column,
-        message,
-    });
+    let name = format!("{} {}", row.logical_port, row.dst_ip);
+    reader.diagnose(Diagnostic::of(row, &name, column, message));
 }
 
 /// OVN's default, and the limits, in milliseconds.

@@ -32,13 +32,7 @@ fn diagnostic(
     column: &'static str,
     message: String,
 ) -> Diagnostic {
-    Diagnostic {
-        table: "Logical_Router_Static_Route",
-        uuid: row.uuid,
-        name: String::new(),
-        column,
-        message,
-    }
+    Diagnostic::of(row, "", column, message)
 }
 
 /// Parses a row, and indexes the route by its group, its next hop and its router port.

@@ -149,13 +149,7 @@ pub(crate) fn diagnostic(
     column: &'static str,
     message: String,
 ) -> Diagnostic {
-    Diagnostic {
-        table: "Load_Balancer",
-        uuid: row.uuid,
-        name: row.name.clone(),
-        column,
-        message,
-    }
+    Diagnostic::of(row, &row.name, column, message)
 }
 
 fn addresses(

@@ -54,13 +54,8 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
         if disabled::has_gateway(reader, router) {
             return;
         }
-        reader.diagnose(Diagnostic {
-            table: "Logical_Router",
-            uuid: router,
-            name: row.name.clone(),
-            column: "load_balancer",
-            message: nat::flow::EVERYWHERE.to_owned(),
-        });
+        let message = nat::flow::EVERYWHERE.to_owned();
+        reader.diagnose(Diagnostic::of(&*row, &row.name, "load_balancer", message));
         return;
     }
     draft.own("Logical_Router", router, &row.name);
@@ -139,15 +134,12 @@ fn forced_sources(reader: &mut Reader<'_>, row: &nb::LogicalRouter) -> Option<Ve
         for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
             match word.parse() {
                 Ok(address) => forced.push((Expr::True, address)),
-                Err(_) => reader.diagnose(Diagnostic {
-                    table: "Logical_Router",
-                    uuid: router,
-                    name: row.name.clone(),
-                    column: "options",
-                    message: format!(
+                Err(_) => {
+                    let message = format!(
                         "{FORCE_SNAT}: {word:?} is ignored; write addresses, or router_ip alone"
-                    ),
-                }),
+                    );
+                    reader.diagnose(Diagnostic::of(row, &row.name, "options", message));
+                }
             }
         }
     }
