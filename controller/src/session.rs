@@ -361,32 +361,28 @@ impl Session {
     /// Returns the time for the next [`Event::Tick`], if one is needed.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        match &self.phase {
-            Phase::Disconnected | Phase::Closed => None,
-            phase => {
-                let silence = self.heard
-                    + if self.echo_asked {
-                        self.timeout()
-                    } else {
-                        self.probe
-                    };
-                // Pending requests have a deadline of their own, because a switch may send other
-                // messages and never answer.
-                let overdue = self.is_waiting().then(|| self.answered + self.timeout());
-                let silence = overdue.map_or(silence, |overdue| overdue.min(silence));
-                let unread = matches!(phase, Phase::Reading(_)).then(|| self.read_until());
-                let silence = unread.map_or(silence, |unread| unread.min(silence));
-                let flush = self.connections.flush_at().filter(|_| self.is_up());
-                let silence = flush.map_or(silence, |flush| flush.min(silence));
-                let again = (self.turn != Turn::Awaited).then(|| self.read_again_at());
-                let recheck = again.into_iter().chain(self.refusals.retry_at()).min();
-                let recheck = recheck.filter(|_| matches!(phase, Phase::Ready));
-                let is_ready = matches!(phase, Phase::Ready | Phase::InFlight(_));
-                let record = self.record.deadline().filter(|_| is_ready);
-                let deadlines = [Some(silence), recheck, record, self.packets.deadline];
-                deadlines.into_iter().flatten().min()
-            }
+        if matches!(self.phase, Phase::Disconnected | Phase::Closed) {
+            return None;
         }
+        let silence = match self.echo_asked {
+            true => self.timeout(),
+            false => self.probe,
+        };
+        let is_idle = matches!(self.phase, Phase::Ready);
+        let is_ready = matches!(self.phase, Phase::Ready | Phase::InFlight(_));
+        let deadlines = [
+            Some(self.heard + silence),
+            // Pending requests have a deadline of their own, because a switch may send other
+            // messages and never answer.
+            self.is_waiting().then(|| self.answered + self.timeout()),
+            matches!(self.phase, Phase::Reading(_)).then(|| self.read_until()),
+            self.connections.flush_at().filter(|_| self.is_up()),
+            (is_idle && self.turn != Turn::Awaited).then(|| self.read_again_at()),
+            self.refusals.retry_at().filter(|_| is_idle),
+            self.record.deadline().filter(|_| is_ready),
+            self.packets.deadline,
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Returns whether the desired flows are known, so that a connection is useful.
@@ -442,15 +438,14 @@ impl Session {
         self.meters.discard_refusals();
         self.refusals.reset_delay();
         if let Some(term) = self.term {
-            effects.push(Effect::Send(fence::claim(self.take_xid(), term)));
+            self.send(fence::claim(term), effects);
         }
-        let xid = self.take_xid();
-        effects.push(Effect::Send(request::features(xid)));
+        let xid = self.send(Message::FeaturesRequest, effects);
         // Needed for asynchronous messages, which Open vSwitch disables by default if it has
         // accepted the connection.
-        effects.push(Effect::Send(request::set_config(self.take_xid())));
-        effects.push(Effect::Send(disturbance::watch_groups(self.take_xid())));
-        effects.push(Effect::Send(request::packet_in_format(self.take_xid())));
+        self.send(request::set_config(), effects);
+        self.send(disturbance::watch_groups(), effects);
+        self.send(request::packet_in_format(), effects);
         self.phase = Phase::Features { xid };
     }
 
@@ -504,7 +499,7 @@ impl Session {
                 effects.extend(self.record.receive(&message, now).map(Effect::Send));
             }
             Message::EchoRequest(data) => {
-                let reply = request::echo_reply(xid, data);
+                let reply = request::encode(xid, Message::EchoReply(data));
                 if self.echoes.take(reply.len(), now) {
                     effects.push(Effect::Send(reply));
                 } else {
@@ -518,8 +513,7 @@ impl Session {
             Message::FeaturesReply(_) => {
                 if matches!(self.phase, Phase::Features { xid: asked } if asked == xid) {
                     self.answered = now;
-                    let xid = self.take_xid();
-                    effects.push(Effect::Send(request::option_map(xid)));
+                    let xid = self.send(Message::TlvTableRequest, effects);
                     self.phase = Phase::Options { xid };
                 }
             }
@@ -595,7 +589,8 @@ impl Session {
         }
         effects.push(Effect::Note(reading.note()));
         if reading.is_broken {
-            self.start_over();
+            // The next bundle deletes everything first, and sends all flows again.
+            self.forget_switch(Start::Blank);
         }
         self.record.switch_was_read();
         self.totals.reads += 1;
@@ -603,34 +598,32 @@ impl Session {
         self.phase = Phase::Ready;
     }
 
-    /// Makes the next bundle delete everything first, and send all flows again.
-    fn start_over(&mut self) {
+    /// Discards what the switch is known to have, and sets what the next bundle starts from.
+    fn forget_switch(&mut self, start: Start) {
         self.flows.begin_reading();
         self.groups.begin_reading();
         self.meters.begin_reading();
-        self.start = Start::Blank;
+        self.start = start;
     }
 
     fn map_options(&mut self, reply: &openflow_rs::TlvTableReply, effects: &mut Vec<Effect>) {
         match options::compare(&reply.mappings) {
-            options::Verdict::Good => self.watch_and_read(effects),
-            verdict => {
-                if verdict == options::Verdict::Conflict {
-                    effects.push(Effect::Note(Note::OptionsReplaced));
-                    effects.push(Effect::Send(request::delete_all_flows(self.take_xid())));
-                    effects.push(Effect::Send(options::clear(self.take_xid())));
-                }
-                effects.push(Effect::Send(options::add(self.take_xid())));
-                let barrier = self.take_xid();
-                effects.push(Effect::Send(request::barrier(barrier)));
-                self.phase = Phase::OptionsChanged { barrier };
+            options::Verdict::Good => return self.watch_and_read(effects),
+            options::Verdict::Missing => {}
+            options::Verdict::Conflict => {
+                effects.push(Effect::Note(Note::OptionsReplaced));
+                self.send(request::delete_all_flows(), effects);
+                self.send(options::clear(), effects);
             }
         }
+        self.send(options::add(), effects);
+        let barrier = self.send(Message::BarrierRequest, effects);
+        self.phase = Phase::OptionsChanged { barrier };
     }
 
     /// Starts the flow monitor, and then reads the switch, so that no change in between is missed.
     fn watch_and_read(&mut self, effects: &mut Vec<Effect>) {
-        effects.push(Effect::Send(disturbance::watch(self.take_xid())));
+        self.send(disturbance::watch(), effects);
         self.phase = Phase::Unread;
     }
 
@@ -648,9 +641,9 @@ impl Session {
     }
 
     fn failed(&mut self, xid: u32, error: &ErrorMessage, effects: &mut Vec<Effect>) {
+        let stray = |what: String| Effect::Note(Note::StrayError(what));
         if self.connections.has_sent(xid) {
-            let what = format!("flushing connections failed: {error}");
-            return effects.push(Effect::Note(Note::StrayError(what)));
+            return effects.push(stray(format!("flushing connections failed: {error}")));
         }
         if fence::is_refusal(error) {
             return self.close(fence::LOST.to_owned(), effects);
@@ -666,19 +659,17 @@ impl Session {
                 bundle::Fault::Meter(meter) => {
                     // The flows that use the meter will be refused and reported.
                     let what = format!("meter {} is refused: {error}", meter.meter.id);
-                    effects.push(Effect::Note(Note::StrayError(what)));
+                    effects.push(stray(what));
                     self.meters.refuse(&meter, error.to_string());
                 }
                 // The group itself may be valid, but the switch has other buckets than expected.
                 // The whole group is sent next.
                 bundle::Fault::Buckets(group) => self.groups.distrust(&group.id),
                 bundle::Fault::Bundle => {}
-                bundle::Fault::Stray => {
-                    effects.push(Effect::Note(Note::StrayError(error.to_string())))
-                }
+                bundle::Fault::Stray => effects.push(stray(error.to_string())),
             },
             Phase::Unread | Phase::Ready | Phase::Disconnected | Phase::Closed => {
-                effects.push(Effect::Note(Note::StrayError(error.to_string())));
+                effects.push(stray(error.to_string()));
             }
             Phase::Features { .. } => self.close(
                 format!("the switch answered the request for its features with {error}"),
@@ -691,9 +682,7 @@ impl Session {
                 );
             }
             // Packets and the flows of domain names are sent during a read too.
-            Phase::Reading(_) if xid == 0 => {
-                effects.push(Effect::Note(Note::StrayError(error.to_string())))
-            }
+            Phase::Reading(_) if xid == 0 => effects.push(stray(error.to_string())),
             Phase::Reading(_) => self.close(format!("the switch cannot be read: {error}"), effects),
         }
     }
@@ -716,7 +705,7 @@ impl Session {
             self.close(format!("no message for {timeout:?}"), effects);
         } else if !self.echo_asked && now >= self.heard + self.probe {
             self.echo_asked = true;
-            effects.push(Effect::Send(request::echo(self.take_xid())));
+            self.send(Message::EchoRequest(Bytes::new()), effects);
         }
     }
 
@@ -754,8 +743,11 @@ impl Session {
         effects.push(Effect::Close(reason));
     }
 
-    fn take_xid(&mut self) -> u32 {
-        take(&mut self.next_xid)
+    /// Sends a message with the next transaction ID, and returns that ID.
+    fn send(&mut self, message: Message, effects: &mut Vec<Effect>) -> u32 {
+        let xid = take(&mut self.next_xid);
+        effects.push(Effect::Send(request::encode(xid, message)));
+        xid
     }
 }
 

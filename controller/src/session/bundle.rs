@@ -26,7 +26,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use openflow_rs::{BundleControl, BundleStep, EncodeError, ErrorMessage, Group};
+use openflow_rs::{ALL_METERS, BundleControl, BundleStep, EncodeError, ErrorMessage, Group};
 use weft_compiler::internal::{FlowLayer, GroupLayer, uses_groups};
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
@@ -153,24 +153,16 @@ impl Bundle {
         // All bundles could share one ID, but stored recordings expect the others to be numbered.
         let id = if whole == (0, 0) { id } else { LAYER_BUNDLE };
         if start == Start::Blank {
-            writer.send(request::delete_all_meters);
+            writer.send(|xid| request::delete_meter(xid, ALL_METERS));
         }
-        for change in plan.meters {
-            let (xid, what) = (writer.xid, What::Meter(change));
-            let (messages, by_buckets) = what.messages()?;
-            let count = messages.len();
-            for message in messages {
-                writer.send(|xid| numbered(&message, xid));
-            }
-            writer.items.push(Item::new(xid, count, what, by_buckets));
-        }
+        writer.add_items(None, plan.meters.into_iter().map(What::Meter))?;
         let (mut open, mut commit) = (None, None);
         if is_bundled {
             open = Some(writer.xid);
             writer.send(|xid| request::bundle(xid, id, BundleStep::OpenRequest));
             if start == Start::Blank {
-                for delete in [request::delete_all_flows, request::delete_all_groups] {
-                    let message = delete(writer.xid);
+                for delete in [request::delete_all_flows(), request::delete_all_groups()] {
+                    let message = request::encode(writer.xid, delete);
                     writer.add(id, message)?;
                 }
             }
@@ -182,10 +174,10 @@ impl Bundle {
                 Change::Remove(_) => false,
             });
             writer.add_layers(plan.group_layers.into_iter().map(WholeLayer::Groups));
-            writer.add_items(id, puts.into_iter().map(What::Group))?;
+            writer.add_items(Some(id), puts.into_iter().map(What::Group))?;
             writer.add_layers(plan.flow_layers.into_iter().map(WholeLayer::Flows));
-            writer.add_items(id, plan.flows.into_iter().map(What::Flow))?;
-            writer.add_items(id, removals.into_iter().map(What::Group))?;
+            writer.add_items(Some(id), plan.flows.into_iter().map(What::Flow))?;
+            writer.add_items(Some(id), removals.into_iter().map(What::Group))?;
             commit = Some(writer.xid);
             writer.send(|xid| request::bundle(xid, id, BundleStep::CommitRequest));
         }
@@ -370,16 +362,6 @@ impl What {
 }
 
 impl Item {
-    fn new(xid: u32, messages: usize, what: What, by_buckets: bool) -> Item {
-        Item {
-            xid,
-            messages,
-            what,
-            by_buckets,
-            refused: false,
-        }
-    }
-
     /// Marks a flow as refused and returns it, if it is new in this table.
     fn refuse_new(&mut self, table: u8) -> Option<Arc<CompiledFlow>> {
         let What::Flow(Change::Put { entry, held }) = &self.what else {
@@ -412,19 +394,27 @@ impl Writing {
         layers.for_each(|layer| self.outgoing.push_layer(layer));
     }
 
+    /// Appends changes, as part of a bundle or outside of any.
     fn add_items(
         &mut self,
-        bundle: u32,
+        bundle: Option<u32>,
         whats: impl Iterator<Item = What>,
     ) -> Result<(), EncodeError> {
         for what in whats {
-            let xid = self.xid;
             let (messages, by_buckets) = what.messages()?;
-            let count = messages.len();
+            self.items.push(Item {
+                xid: self.xid,
+                messages: messages.len(),
+                what,
+                by_buckets,
+                refused: false,
+            });
             for message in messages {
-                self.add(bundle, message)?;
+                match bundle {
+                    Some(bundle) => self.add(bundle, message)?,
+                    None => self.send(|xid| numbered(&message, xid)),
+                }
             }
-            self.items.push(Item::new(xid, count, what, by_buckets));
         }
         Ok(())
     }

@@ -9,18 +9,18 @@
 //! Flows that the switch learns by itself, for client affinity, are in separate tables and are
 //! ignored.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use openflow_rs::{
     ALL_TABLES, ANY_GROUP, ASYNC_REQUEST_FORWARD_MASTER, AsyncConfig, Message, MultipartReply,
-    MultipartRequest, Part, PortNo,
+    MultipartRequest, PortNo,
 };
 
 use weft_compiler::pipeline::table;
 
-use super::request::encode;
+use super::request::multipart;
 
 /// Returns the request to monitor all flows.
-pub(super) fn watch(xid: u32) -> Bytes {
+pub(super) fn watch() -> Message {
     let mut body = BytesMut::new();
     body.extend_from_slice(&MONITOR.to_be_bytes());
     body.extend_from_slice(&PortNo::ANY.0.to_be_bytes());
@@ -29,17 +29,16 @@ pub(super) fn watch(xid: u32) -> Bytes {
     body.extend_from_slice(&[ALL_TABLES, COMMAND_ADD]);
     // A match of every flow: type OXM, length 4, padding.
     body.extend_from_slice(&[0, 1, 0, 4, 0, 0, 0, 0]);
-    let body = MultipartRequest::Unknown {
+    multipart(MultipartRequest::Unknown {
         kind: FLOW_MONITOR,
         body: body.freeze(),
-    };
-    encode(xid, Message::MultipartRequest(Part::last(body)))
+    })
 }
 
 /// Returns the request to forward changes of groups and meters by other connections.
-pub(super) fn watch_groups(xid: u32) -> Bytes {
+pub(super) fn watch_groups() -> Message {
     let masks = vec![(ASYNC_REQUEST_FORWARD_MASTER, GROUPS | METERS)];
-    encode(xid, Message::SetAsync(AsyncConfig { masks }))
+    Message::SetAsync(AsyncConfig { masks })
 }
 
 /// Returns whether a message reports that another connection has changed a group or a meter.

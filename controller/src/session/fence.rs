@@ -6,19 +6,15 @@
 //! was suspended cannot change the switch after another one has taken it over. If there is only one
 //! controller, it does not request a role, and every connection can write.
 
-use bytes::Bytes;
 use openflow_rs::{ControllerRole, ErrorMessage, Message, Role};
-
-use super::request::encode;
 
 /// Returns the request to become master. Must be the first message: the switch answers in order, so
 /// a refusal ends the session before it changes a flow.
-pub(super) fn claim(xid: u32, term: u64) -> Bytes {
-    let role = Role {
+pub(super) fn claim(term: u64) -> Message {
+    Message::RoleRequest(Role {
         role: ControllerRole::Master,
         generation_id: term,
-    };
-    encode(xid, Message::RoleRequest(role))
+    })
 }
 
 /// Returns whether a message reports that another controller is now master.

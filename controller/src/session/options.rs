@@ -1,11 +1,8 @@
 //! The switch's map from Geneve options to `tun_metadata` fields. It must be set before any flow
 //! that uses such a field.
 
-use bytes::Bytes;
 use openflow_rs::{Message, TlvCommand, TlvMapping, TlvTableMod};
 use weft_compiler::pipeline;
-
-use super::request::encode;
 
 /// State of the switch's map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,24 +29,18 @@ pub(super) fn compare(mappings: &[TlvMapping]) -> Verdict {
     }
 }
 
-pub(super) fn add(xid: u32) -> Bytes {
-    encode(
-        xid,
-        Message::TlvTableMod(TlvTableMod {
-            command: TlvCommand::Add,
-            mappings: vec![wanted()],
-        }),
-    )
+pub(super) fn add() -> Message {
+    Message::TlvTableMod(TlvTableMod {
+        command: TlvCommand::Add,
+        mappings: vec![wanted()],
+    })
 }
 
-pub(super) fn clear(xid: u32) -> Bytes {
-    encode(
-        xid,
-        Message::TlvTableMod(TlvTableMod {
-            command: TlvCommand::Clear,
-            mappings: Vec::new(),
-        }),
-    )
+pub(super) fn clear() -> Message {
+    Message::TlvTableMod(TlvTableMod {
+        command: TlvCommand::Clear,
+        mappings: Vec::new(),
+    })
 }
 
 fn wanted() -> TlvMapping {

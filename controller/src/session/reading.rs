@@ -33,7 +33,7 @@ pub(super) type Ledgers<'a> = (
 );
 
 /// Pending requests, by transaction ID, and the numbers of entries so far.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Reading {
     flows: Option<u32>,
     groups: Option<u32>,
@@ -63,16 +63,8 @@ impl Reading {
             flows: Some(flows),
             groups: Some(groups),
             meters: Some(meters),
-            seen_flows: None,
-            seen_groups: None,
-            found: 0,
-            stale: 0,
-            stale_bytes: 0,
-            addresses: Vec::new(),
-            address_bytes: 0,
-            is_broken: false,
             ignores_taps,
-            ignores_entries: false,
+            ..Reading::default()
         }
     }
 

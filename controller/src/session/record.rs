@@ -30,7 +30,7 @@ use bytes::Bytes;
 use openflow_rs::internal::Statistics;
 use openflow_rs::{
     BundleAdd, BundleStep, Flow, FlowCommand, FlowMod, FlowRequest, Message, MultipartReply,
-    MultipartRequest, PacketIn2, Part,
+    MultipartRequest, PacketIn2,
 };
 use weft_compiler::Ofport;
 use weft_compiler::internal::Kind;
@@ -326,7 +326,7 @@ fn reading() -> Option<Bytes> {
         entries,
         Statistics::meter_request(Kind::Connection.meter()?),
     ];
-    let encode = |it| request::encode(XID, Message::MultipartRequest(Part::last(it)));
+    let encode = |it| request::encode(XID, request::multipart(it));
     let [entries, meter] = requests.map(encode);
     Some([entries, meter, request::barrier(XID)].concat().into())
 }

@@ -1,9 +1,9 @@
-//! Encoded requests of a session, other than bundles.
+//! Requests of a session, other than bundles.
 
 use bytes::Bytes;
 use openflow_rs::{
-    ALL_GROUPS, ALL_METERS, BundleControl, BundleStep, FlowMod, FlowRequest, GroupMod, Message,
-    Meter, MeterCommand, MeterMod, MultipartRequest, Part, SwitchConfig,
+    ALL_GROUPS, BundleControl, BundleStep, FlowMod, GroupMod, Message, Meter, MeterCommand,
+    MeterMod, MultipartRequest, Part, SwitchConfig,
 };
 
 impl super::Session {
@@ -20,65 +20,26 @@ pub(super) fn encode(xid: u32, message: Message) -> Bytes {
         .expect("messages without flows or buckets fit a message")
 }
 
-pub(super) fn features(xid: u32) -> Bytes {
-    encode(xid, Message::FeaturesRequest)
-}
-
-pub(super) fn set_config(xid: u32) -> Bytes {
-    encode(
-        xid,
-        Message::SetConfig(SwitchConfig {
-            // The fragment mode `nx-match`: flows see the ports of a first fragment.
-            flags: 3,
-            miss_send_len: 0xffff,
-        }),
-    )
-}
-
-pub(super) fn echo(xid: u32) -> Bytes {
-    encode(xid, Message::EchoRequest(Bytes::new()))
-}
-
-pub(super) fn echo_reply(xid: u32, data: Bytes) -> Bytes {
-    encode(xid, Message::EchoReply(data))
+pub(super) fn set_config() -> Message {
+    Message::SetConfig(SwitchConfig {
+        // The fragment mode `nx-match`: flows see the ports of a first fragment.
+        flags: 3,
+        miss_send_len: 0xffff,
+    })
 }
 
 pub(super) fn barrier(xid: u32) -> Bytes {
     encode(xid, Message::BarrierRequest)
 }
 
-pub(super) fn option_map(xid: u32) -> Bytes {
-    encode(xid, Message::TlvTableRequest)
-}
-
-pub(super) fn read_flows(xid: u32) -> Bytes {
-    encode(
-        xid,
-        Message::MultipartRequest(Part::last(MultipartRequest::Flows(FlowRequest::all()))),
-    )
-}
-
-pub(super) fn read_groups(xid: u32) -> Bytes {
-    encode(
-        xid,
-        Message::MultipartRequest(Part::last(MultipartRequest::Groups(ALL_GROUPS))),
-    )
-}
-
-pub(super) fn read_meters(xid: u32) -> Bytes {
-    encode(
-        xid,
-        Message::MultipartRequest(Part::last(MultipartRequest::Meters(ALL_METERS))),
-    )
+/// Returns the message for a multipart request that has only one part.
+pub(super) fn multipart(body: MultipartRequest) -> Message {
+    Message::MultipartRequest(Part::last(body))
 }
 
 /// Returns the request for packet-ins that include the user data of their flow.
-pub(super) fn packet_in_format(xid: u32) -> Bytes {
-    encode(xid, Message::SetPacketInFormat(PACKET_IN2))
-}
-
-pub(super) fn delete_all_meters(xid: u32) -> Bytes {
-    delete_meter(xid, ALL_METERS)
+pub(super) fn packet_in_format() -> Message {
+    Message::SetPacketInFormat(PACKET_IN2)
 }
 
 pub(super) fn delete_meter(xid: u32, id: u32) -> Bytes {
@@ -91,12 +52,12 @@ pub(super) fn delete_meter(xid: u32, id: u32) -> Bytes {
     encode(xid, Message::MeterMod(MeterMod { command, meter }))
 }
 
-pub(super) fn delete_all_flows(xid: u32) -> Bytes {
-    encode(xid, Message::FlowMod(Box::new(FlowMod::delete_all())))
+pub(super) fn delete_all_flows() -> Message {
+    Message::FlowMod(Box::new(FlowMod::delete_all()))
 }
 
-pub(super) fn delete_all_groups(xid: u32) -> Bytes {
-    encode(xid, Message::GroupMod(GroupMod::delete(ALL_GROUPS)))
+pub(super) fn delete_all_groups() -> Message {
+    Message::GroupMod(GroupMod::delete(ALL_GROUPS))
 }
 
 pub(super) fn bundle(xid: u32, id: u32, step: BundleStep) -> Bytes {

@@ -7,6 +7,8 @@
 
 use std::time::{Duration, Instant};
 
+use openflow_rs::{ALL_GROUPS, ALL_METERS, FlowRequest, MultipartRequest};
+
 use super::bundle::Start;
 use super::reading::Reading;
 use super::{Effect, Phase, Session, request};
@@ -82,15 +84,14 @@ impl Session {
         self.read_at = now;
         self.answered = now;
         self.disturbed = false;
-        self.start = Start::Known;
-        self.flows.begin_reading();
-        self.groups.begin_reading();
-        self.meters.begin_reading();
-        let (flows, groups, meters) = (self.take_xid(), self.take_xid(), self.take_xid());
-        effects.push(Effect::Send(request::read_flows(flows)));
-        effects.push(Effect::Send(request::read_groups(groups)));
-        effects.push(Effect::Send(request::read_meters(meters)));
-        let mut reading = Reading::new([flows, groups, meters], self.has_taps);
+        self.forget_switch(Start::Known);
+        let lists = [
+            MultipartRequest::Flows(FlowRequest::all()),
+            MultipartRequest::Groups(ALL_GROUPS),
+            MultipartRequest::Meters(ALL_METERS),
+        ];
+        let xids = lists.map(|it| self.send(request::multipart(it), effects));
+        let mut reading = Reading::new(xids, self.has_taps);
         reading.ignores_entries = self.record.is_on();
         self.phase = Phase::Reading(reading);
         true

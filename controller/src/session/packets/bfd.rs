@@ -3,13 +3,13 @@
 //! Open vSwitch speaks BFD only over IPv4, and no action changes the family of a packet. So the
 //! controller does, with the addresses and actions in the packet-in's userdata.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use openflow_rs::PacketIn2;
 use weft_compiler::internal::{Kind, relayed_bfd};
 use weft_untrusted::Allowance;
 
-use super::{Effect, Responder, packet_out};
+use super::{Effect, Responder, SECOND, packet_out};
 
 /// The relay, with a rate limit of its own, so that a flood of other packets ends no BFD session.
 #[derive(Debug)]
@@ -17,10 +17,7 @@ pub(super) struct Bfd(Allowance);
 
 impl Bfd {
     pub(super) fn new() -> Bfd {
-        Bfd(Allowance::new(
-            Kind::Bfd.most_per_second(),
-            Duration::from_secs(1),
-        ))
+        Bfd(Allowance::new(Kind::Bfd.most_per_second(), SECOND))
     }
 }
 

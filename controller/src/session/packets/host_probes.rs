@@ -82,18 +82,12 @@ impl Sender for HostProbes {
             Some(Directive::Probe(probe)) => Some(probe.clone()),
             _ => None,
         };
-        let known = self.targets.iter().position(|target| target.key == *key);
-        match (known, probe) {
-            (Some(at), Some(probe)) if self.targets.get(at).is_some_and(|it| it.probe == probe) => {
-            }
-            (known, probe) => {
-                if let Some(at) = known {
-                    self.targets.remove(at);
-                }
-                self.targets
-                    .extend(probe.map(|probe| Target::new(key.clone(), probe)));
-                self.targets.sort_by_key(|target| target.probe.host);
-            }
+        let is_same = |it: &Target| it.key == *key && Some(&it.probe) == probe.as_ref();
+        if !self.targets.iter().any(is_same) {
+            self.targets.retain(|target| target.key != *key);
+            let target = probe.map(|probe| Target::new(key.clone(), probe));
+            self.targets.extend(target);
+            self.targets.sort_by_key(|target| target.probe.host);
         }
     }
 

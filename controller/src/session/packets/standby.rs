@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use openflow_rs::{CtFlush, Message, MultipartRequest, Part, PortDesc, PortNo};
+use openflow_rs::{CtFlush, MultipartRequest, PortDesc, PortNo};
 use weft_compiler::internal::{Directive, DirectiveKey, HeldAddress};
 
 use super::{Effect, LIVE, Sender};
@@ -140,9 +140,8 @@ impl Sender for Standby {
         }
         // The address may have returned while no session was connected.
         if !std::mem::replace(&mut self.has_asked, true) {
-            let list = Part::last(MultipartRequest::Ports(PortNo::ANY));
-            let message = request::encode(0, Message::MultipartRequest(list));
-            effects.push(Effect::Send(message));
+            let list = request::multipart(MultipartRequest::Ports(PortNo::ANY));
+            effects.push(Effect::Send(request::encode(0, list)));
         }
         let elsewhere = self.held_elsewhere();
         for connections in self.translations.values() {
