@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot};
@@ -21,6 +21,7 @@ use tokio::task::JoinHandle;
 use tracing::{debug, warn};
 
 use crate::listen::Listener;
+use crate::lock;
 use crate::log_limit::LogLimit;
 use crate::places::Places;
 use crate::remote::Passive;
@@ -68,7 +69,7 @@ impl Callers {
     /// the receiver.
     pub(crate) fn next(&self, name: Option<PeerName>) -> oneshot::Receiver<Box<Secured>> {
         let (sender, receiver) = oneshot::channel();
-        self.shared.waiters().push(Waiter { name, sender });
+        lock(&self.shared.waiters).push(Waiter { name, sender });
         self.shared.waiter_added.notify_waiters();
         receiver
     }
@@ -81,13 +82,9 @@ impl Drop for Callers {
 }
 
 impl Shared {
-    fn waiters(&self) -> MutexGuard<'_, Vec<Waiter>> {
-        self.waiters.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Passes a connection to a session that waits for it. Returns the connection if there is none.
     fn pass_on(&self, call: Box<Secured>) -> Result<(), Box<Secured>> {
-        let mut waiters = self.waiters();
+        let mut waiters = lock(&self.waiters);
         waiters.retain(|waiter| !waiter.sender.is_closed());
         let matches = |waiter: &Waiter| waiter.name.as_ref().is_none_or(|name| call.has_name(name));
         match waiters.iter().position(matches) {
@@ -133,8 +130,7 @@ impl Shared {
     /// Logs why a connection from this address reached no session. `None` means that it reached
     /// one.
     fn report(&self, source: &str, problem: Option<&str>) {
-        let troubles = self.troubles.lock();
-        let mut troubles = troubles.unwrap_or_else(PoisonError::into_inner);
+        let mut troubles = lock(&self.troubles);
         let Some(problem) = problem else {
             troubles.remove(source);
             return;

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use weft_untrusted::printable;
@@ -137,7 +137,7 @@ fn list() -> MutexGuard<'static, List> {
         owned: BTreeMap::new(),
         retries: Retries(BTreeMap::new()),
     });
-    LIST.lock().unwrap_or_else(PoisonError::into_inner)
+    crate::lock(&LIST)
 }
 
 /// The last series of failed attempts, by action.

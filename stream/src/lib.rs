@@ -41,6 +41,8 @@ mod remotes;
 mod tls;
 mod trouble;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use dial::{DialError, Stream, dial};
 pub use listen::{Incoming, Listener};
 pub use log_limit::{LogLimit, Permit};
@@ -60,4 +62,9 @@ pub mod internal {
     pub use crate::peer_clock::{PeerClock, wait_for_peer};
     pub use crate::remotes::Remotes;
     pub use crate::tls::{PeerCertificate, guests::with_guests};
+}
+
+/// Locks a mutex, even if a thread has panicked while it held the lock.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

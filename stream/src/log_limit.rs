@@ -13,7 +13,7 @@
 //! }
 //! ```
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use weft_untrusted::Allowance;
@@ -54,7 +54,7 @@ impl LogLimit {
     /// Counts a line. Returns `None` if the caller must not write it.
     #[must_use]
     pub fn permit(&self, now: Instant) -> Option<Permit> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = crate::lock(&self.state);
         if !state.lines.take(1, now) {
             state.withheld = state.withheld.saturating_add(1);
             return None;

@@ -66,6 +66,13 @@ pub struct RemoteError {
     pub problem: String,
 }
 
+impl RemoteError {
+    fn new(text: &str, problem: impl Into<String>) -> RemoteError {
+        let (text, problem) = (text.to_owned(), problem.into());
+        RemoteError { text, problem }
+    }
+}
+
 impl Remote {
     /// Parses an address to connect to. If the text has no port, `default_port` is used. If that is
     /// `None`, the port is required.
@@ -73,10 +80,7 @@ impl Remote {
     /// # Errors
     /// If the text is not a valid remote.
     pub fn parse(text: &str, default_port: Option<u16>) -> Result<Remote, RemoteError> {
-        let refuse = |problem: String| RemoteError {
-            text: text.to_owned(),
-            problem,
-        };
+        let refuse = |problem: String| RemoteError::new(text, problem);
         let (scheme, rest) = match text.split_once(':') {
             Some(("unix", path)) if !path.is_empty() => return Ok(Remote::Unix(path.into())),
             Some((scheme @ ("tcp" | "ssl"), rest)) => (scheme, rest),
@@ -112,9 +116,7 @@ impl Remote {
             _ => Remote::Tcp { host, port },
         })
     }
-}
 
-impl Remote {
     /// Same as [`Remote::parse`], but also accepts `pssl:…` for a peer that connects to this
     /// process ([`Remote::Caller`]).
     ///
@@ -129,17 +131,14 @@ impl Remote {
         }
         match text.parse()? {
             Passive::Ssl { port, address } if port != 0 => Ok(Remote::Caller { port, address }),
-            Passive::Ssl { .. } => Err(RemoteError {
-                text: text.to_owned(),
-                problem: "has no port from 1 to 65535; write pssl:PORT or pssl:PORT:ADDRESS"
-                    .to_owned(),
-            }),
-            _ => Err(RemoteError {
-                text: text.to_owned(),
-                problem:
-                    "cannot identify the peer; write pssl:PORT, where each peer shows its certificate"
-                        .to_owned(),
-            }),
+            Passive::Ssl { .. } => Err(RemoteError::new(
+                text,
+                "has no port from 1 to 65535; write pssl:PORT or pssl:PORT:ADDRESS",
+            )),
+            _ => Err(RemoteError::new(
+                text,
+                "cannot identify the peer; write pssl:PORT, where each peer shows its certificate",
+            )),
         }
     }
 }
@@ -158,10 +157,7 @@ impl FromStr for Passive {
 
     /// Uses OVSDB's port if the text has none, as in `ptcp:`.
     fn from_str(text: &str) -> Result<Passive, RemoteError> {
-        let refuse = |problem: String| RemoteError {
-            text: text.to_owned(),
-            problem,
-        };
+        let refuse = |problem: String| RemoteError::new(text, problem);
         let (scheme, rest) = match text.split_once(':') {
             Some(("punix", path)) if !path.is_empty() => return Ok(Passive::Unix(path.into())),
             Some((scheme @ ("ptcp" | "pssl"), rest)) => (scheme, rest),

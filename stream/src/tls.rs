@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use rustls::client::Resumption;
@@ -53,6 +53,7 @@ pub(crate) use self::secured::Secured;
 use self::trust::Trust;
 use self::verify::{ExpectedName, ServerVerifier};
 use crate::callers::Callers;
+use crate::lock;
 use crate::remote::{Passive, Remote};
 
 /// A private key, its certificate, and the CA certificates that peers are verified against.
@@ -149,10 +150,8 @@ impl Tls {
     #[must_use]
     pub fn to(&self, name: PeerName) -> TlsClient {
         TlsClient {
-            tls: self.clone(),
             name: Some(name),
-            peer_expiry: Arc::default(),
-            listeners: Arc::default(),
+            ..self.to_anyone()
         }
     }
 
@@ -209,10 +208,7 @@ impl Tls {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.inner
-            .state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner.state)
     }
 }
 
@@ -233,17 +229,11 @@ impl TlsClient {
     /// seconds since the Unix epoch.
     #[must_use]
     pub fn peer_expiry(&self) -> Option<i64> {
-        *self
-            .peer_expiry
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.peer_expiry)
     }
 
     fn note_expiry(&self, stream: &Secured) {
-        *self
-            .peer_expiry
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = stream.peer_expiry();
+        *lock(&self.peer_expiry) = stream.peer_expiry();
     }
 
     /// Waits until this peer dials this process at `passive`. Cancel-safe.
@@ -265,8 +255,7 @@ impl TlsClient {
                 listener
             }
         };
-        let used = self.listeners.lock();
-        let mut used = used.unwrap_or_else(PoisonError::into_inner);
+        let mut used = lock(&self.listeners);
         if !used.iter().any(|other| Arc::ptr_eq(other, &listener)) {
             used.push(Arc::clone(&listener));
         }
@@ -400,6 +389,12 @@ fn unused_name() -> ServerName<'static> {
 /// Returns the TLS error that a stream has wrapped in an I/O error, if there is one.
 fn rustls_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
+}
+
+/// Returns whether an error means that the peer has closed the connection.
+fn is_closed(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
 }
 
 /// Number of dials at a time. Each is followed by work such as reading a node's database.

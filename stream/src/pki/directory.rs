@@ -157,10 +157,7 @@ impl Directory {
         });
         let number = free.unwrap_or(u32::MAX);
         if number > 1 && existing == Existing::Refuse {
-            return Err(DirectoryError::Exists {
-                path: folder,
-                advice: RENEW,
-            });
+            return Err(has_certificate(folder));
         }
         let issued = self.issue(Side::Nodes, &Subject::Node(name.clone()), address, period)?;
         make_folder(&folder)?;
@@ -198,10 +195,7 @@ impl Directory {
         let folder = self.root.join("controllers").join(name.to_string());
         let (private_key, certificate) = (folder.join("key.pem"), folder.join("cert.pem"));
         if private_key.exists() && existing == Existing::Refuse {
-            return Err(DirectoryError::Exists {
-                path: folder,
-                advice: RENEW,
-            });
+            return Err(has_certificate(folder));
         }
         let subject = Subject::Controller(name.to_string());
         let issued = self.issue(Side::Controllers, &subject, None, period)?;
@@ -334,6 +328,11 @@ fn file(path: &Path, source: io::Error) -> DirectoryError {
     }
 }
 
+fn has_certificate(path: PathBuf) -> DirectoryError {
+    let advice = "--renew issues a new certificate";
+    DirectoryError::Exists { path, advice }
+}
+
 fn pki(path: &Path, source: PkiError) -> DirectoryError {
     DirectoryError::Pki {
         path: path.to_owned(),
@@ -341,6 +340,5 @@ fn pki(path: &Path, source: PkiError) -> DirectoryError {
     }
 }
 
-const RENEW: &str = "--renew issues a new certificate";
 const PRIVATE: u32 = 0o600;
 const PUBLIC: u32 = 0o644;

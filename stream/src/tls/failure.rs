@@ -14,7 +14,7 @@ use time::OffsetDateTime;
 use tracing::warn;
 
 use super::files::{TlsFiles, Validity};
-use super::rustls_error;
+use super::{is_closed, rustls_error};
 
 /// Why a TLS connection with a peer failed.
 ///
@@ -154,12 +154,8 @@ impl TlsFailure {
     pub(super) fn from_handshake(error: io::Error, own: &OwnCertificate) -> TlsFailure {
         match rustls_error(&error) {
             Some(cause) => TlsFailure::from_rustls(cause, own),
-            None => match error.kind() {
-                io::ErrorKind::UnexpectedEof
-                | io::ErrorKind::ConnectionReset
-                | io::ErrorKind::BrokenPipe => TlsFailure::Closed,
-                _ => TlsFailure::Io(error),
-            },
+            None if is_closed(&error) => TlsFailure::Closed,
+            None => TlsFailure::Io(error),
         }
     }
 

@@ -156,19 +156,11 @@ impl Validity {
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = read(PRIVATE_KEY, path)?;
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Pem {
-        what: PRIVATE_KEY,
-        path: path.to_owned(),
-        problem: pem_problem(&error),
-    })
+    PrivateKeyDer::from_pem_slice(&text).map_err(|error| pem_error(PRIVATE_KEY, path, &error))
 }
 
 fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let refuse = |error: pem::Error| TlsError::Pem {
-        what,
-        path: path.to_owned(),
-        problem: pem_problem(&error),
-    };
+    let refuse = |error: pem::Error| pem_error(what, path, &error);
     let text = read(what, path)?;
     let found: Vec<_> = CertificateDer::pem_slice_iter(&text)
         .collect::<Result<_, _>>()
@@ -188,15 +180,19 @@ fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 /// Describes a PEM error without quoting the file, which may hold a private key.
-fn pem_problem(error: &pem::Error) -> String {
-    match error {
+fn pem_error(what: &'static str, path: &Path, error: &pem::Error) -> TlsError {
+    let problem = match error {
         pem::Error::NoItemsFound => "contains none",
         pem::Error::MissingSectionEnd { .. } => "is cut off",
         pem::Error::IllegalSectionStart { .. } => "has a malformed -----BEGIN line",
         pem::Error::Base64Decode(_) => "contains invalid base64",
         _ => "is not a PEM file",
+    };
+    TlsError::Pem {
+        what,
+        path: path.to_owned(),
+        problem: problem.to_owned(),
     }
-    .to_owned()
 }
 
 fn label(what: &str) -> &'static str {

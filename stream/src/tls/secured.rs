@@ -19,7 +19,7 @@ use tokio_rustls::TlsStream;
 use super::failure::{OwnCertificate, TlsFailure, names};
 use super::name::PeerName;
 use super::trust::Trust;
-use super::{rustls_error, unused_name};
+use super::{is_closed, rustls_error, unused_name};
 
 /// A stream after the TLS handshake.
 #[derive(Debug)]
@@ -110,12 +110,7 @@ impl Secured {
                 &self.own_certificate,
             )));
         }
-        let is_end = matches!(
-            error.kind(),
-            io::ErrorKind::UnexpectedEof
-                | io::ErrorKind::ConnectionReset
-                | io::ErrorKind::BrokenPipe
-        );
+        let is_end = is_closed(&error);
         match error.kind() {
             _ if is_end && self.may_be_refused => Some(io::Error::other(self.closed_at_once())),
             // The peer closed without `close_notify`, as when its process is killed. Readers detect
