@@ -171,10 +171,9 @@ async fn deposed(northbound: &Connection, lock: &mut Lock, is_cluster: bool) {
     loop {
         lock.lost().await;
         // After a reconnect, this answer follows the one about the lock.
-        match northbound.transact(Vec::new()).await {
-            Ok(_) if !lock.is_held() && northbound.trouble().borrow().is_empty() => return,
-            Ok(_) => {}
-            Err(_) => sleep(PAUSE).await,
+        await_reply(northbound).await;
+        if !lock.is_held() && northbound.trouble().borrow().is_empty() {
+            return;
         }
     }
 }
