@@ -45,7 +45,6 @@ use uuid::Uuid;
 use self::budget::{Budget, NAMESPACE_FLOWS};
 use self::groups::{GroupKey, Groups, NamedPort};
 use self::named_ports::NamedPorts;
-use self::rules::Acl;
 use self::spec::Spec;
 use super::cluster::Cluster;
 use super::objects::id::{NetworkId, PodId, PolicyId, PolicyKind, PortId};
@@ -230,16 +229,17 @@ impl Policies {
 
     /// Marks all policies dirty that have nodes as peers, because their ACLs list node addresses.
     pub(crate) fn mark_node_policies_dirty(&mut self) {
-        let entries = self.entries.iter();
-        let affected = entries.filter(|(_, entry)| entry.spec.names_nodes());
-        self.dirty.extend(affected.map(|(id, _)| id.clone()));
+        self.mark_dirty(Spec::names_nodes);
     }
 
     /// Records new addresses of the cluster's DNS, and marks the policies with domain names dirty.
     pub(crate) fn set_dns(&mut self, addresses: &[IpAddr]) {
         self.dns = addresses.to_vec();
-        let entries = self.entries.iter();
-        let affected = entries.filter(|(_, entry)| entry.spec.names_domains());
+        self.mark_dirty(Spec::names_domains);
+    }
+
+    fn mark_dirty(&mut self, is_affected: fn(&Spec) -> bool) {
+        let affected = self.entries.iter().filter(|(_, it)| is_affected(&it.spec));
         self.dirty.extend(affected.map(|(id, _)| id.clone()));
     }
 
@@ -265,19 +265,12 @@ impl Policies {
             }
         }
         if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
-            let affected = self
-                .entries
-                .iter()
-                .filter(|(_, it)| it.spec.names_networks());
-            self.dirty.extend(affected.map(|(id, _)| id.clone()));
+            self.mark_dirty(Spec::names_networks);
         }
         for network in networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
-                let policies = self
-                    .entries
-                    .range(PolicyId::all_in(namespace))
-                    .map(|(id, _)| id);
-                self.dirty.extend(policies.cloned());
+                let policies = self.entries.range(PolicyId::all_in(namespace));
+                self.dirty.extend(policies.map(|(id, _)| id.clone()));
             }
         }
         let labels = cluster.labels;
@@ -372,15 +365,10 @@ impl Policies {
         };
         for router in routers {
             let drafted = rules::draft(id, entry, &router, (&self.named_ports, &self.dns), cluster);
-            for Acl {
-                applies_to,
-                peer_groups,
-                row,
-            } in drafted
-            {
-                let row = Row::from(row);
-                groups.entry(applies_to).or_default().push(row.uuid());
-                for named in peer_groups {
+            for acl in drafted {
+                let row = Row::from(acl.row);
+                groups.entry(acl.applies_to).or_default().push(row.uuid());
+                for named in acl.peer_groups {
                     groups.entry(named).or_default();
                 }
                 acls.insert(row.uuid(), row);

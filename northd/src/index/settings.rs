@@ -147,11 +147,12 @@ pub(crate) fn overlap(a: &IpNet, b: &IpNet) -> bool {
 
 /// `a, b, c`.
 pub(crate) fn display_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    items
-        .into_iter()
-        .map(|item| item.to_string())
-        .collect::<Vec<_>>()
-        .join(", ")
+    joined(items, ", ")
+}
+
+/// Returns the texts of the items, with a separator between them.
+pub(crate) fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(separator)
 }
 
 fn space(cluster_cidrs: &[IpNet]) -> Result<Span, ConfigError> {

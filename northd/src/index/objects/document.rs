@@ -23,13 +23,17 @@ pub(crate) type Unknown = BTreeMap<String, IgnoredAny>;
 impl Document {
     /// Parses the `spec`. A missing one is empty: that is the usual L2Advertisement.
     pub(crate) fn spec<T: DeserializeOwned + Default>(&self) -> Result<T, Problem> {
-        let spec: Result<Option<T>, _> = serde_path_to_error::deserialize(&self.spec);
-        spec.map(Option::unwrap_or_default).map_err(|error| {
-            let field = format!("spec.{}", error.path());
-            let field = field.trim_end_matches('.').to_owned();
-            (field, error.into_inner().to_string())
-        })
+        parse::<Option<T>>("spec", &self.spec).map(Option::unwrap_or_default)
     }
+}
+
+/// Deserializes the value of a field. An error has the path of the invalid part below it.
+pub(crate) fn parse<T: DeserializeOwned>(field: &str, value: &Value) -> Result<T, Problem> {
+    serde_path_to_error::deserialize(value).map_err(|error| {
+        let field = format!("{field}.{}", error.path());
+        let field = field.trim_end_matches('.').to_owned();
+        (field, error.into_inner().to_string())
+    })
 }
 
 /// A label selector in a `spec`. An unknown field is an error, because a selector with a misspelt

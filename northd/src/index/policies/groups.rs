@@ -25,6 +25,7 @@ use crate::index::objects::id::{InterfaceId, PodId, PortId, TENANT_INTERFACE};
 use crate::index::objects::object::Pod;
 use crate::index::objects::protocol::Protocol;
 use crate::index::row::{Row, owned};
+use crate::index::settings::joined;
 use crate::index::topology::migration;
 use crate::index::workloads::labels::{Labels, SelectorId};
 
@@ -121,8 +122,7 @@ impl NamedPort {
 /// text.
 impl fmt::Display for NamedPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let numbers: Vec<String> = self.numbers.iter().map(u16::to_string).collect();
-        let numbers = numbers.join(",");
+        let numbers = joined(&self.numbers, ",");
         write!(f, "{}={}/{numbers}", self.name, self.protocol.name())
     }
 }

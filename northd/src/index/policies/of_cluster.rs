@@ -21,13 +21,14 @@ use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::Value;
 use weft_schema::internal::domain_name::Pattern;
 
-use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule};
+use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule, WrittenSelector};
 use super::rules::{STEPS, steps_of};
 use super::spec::{Action, Peer, Port, Rank, Reading, Rule, Spec};
 use crate::diagnostic::Diagnostic;
+use crate::index::objects::document;
 use crate::index::objects::id::{PolicyId, PolicyKind};
 use crate::index::objects::object::ClusterPolicy;
-use crate::index::objects::protocol::{Protocol, port_number};
+use crate::index::objects::protocol::Protocol;
 use crate::index::workloads::labels::{LabelSelector, PodSelector};
 
 /// Parses a policy. Each returned problem names an invalid field, and what happens because of it.
@@ -56,15 +57,13 @@ pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnost
         }
         (!rules.is_empty()).then_some(rules)
     });
-    (
-        Spec {
-            pods,
-            rank,
-            ingress,
-            egress,
-        },
-        reading.problems,
-    )
+    let spec = Spec {
+        pods,
+        rank,
+        ingress,
+        egress,
+    };
+    (spec, reading.problems)
 }
 
 /// Returns a field of a JSON object, or null if it is missing.
@@ -93,32 +92,24 @@ fn possible_subject(subject: &Value) -> PodSelector {
 impl Reading<'_> {
     /// Deserializes a part of the policy. On an error, reports the path below `field`.
     fn parse<T: DeserializeOwned>(&mut self, field: &str, written: &Value) -> Option<T> {
-        let parsed = serde_path_to_error::deserialize(written).map_err(|error| {
-            let field = format!("{field}.{}", error.path());
-            self.refuse(
-                field.trim_end_matches('.').to_owned(),
-                error.inner().to_string(),
-            );
-        });
-        parsed.ok()
+        match document::parse(field, written) {
+            Ok(parsed) => Some(parsed),
+            Err((field, message)) => self.reject(field, message),
+        }
     }
 
     /// Reads tier and priority. Invalid values are reported, and replaced by valid ones.
     fn rank(&mut self, kind: PolicyKind, spec: &Value) -> Rank {
         let tier = part(spec, "tier").as_str().unwrap_or_default();
         if kind == PolicyKind::Cluster && !["Admin", "Baseline"].contains(&tier) {
-            self.refuse(
-                "spec.tier".to_owned(),
-                format!("\"{tier}\" is unknown; write Admin or Baseline"),
-            );
+            let message = format!("\"{tier}\" is unknown; write Admin or Baseline");
+            self.refuse("spec.tier", message);
         }
         let written = part(spec, "priority");
         let priority = u16::deserialize(written).ok();
         if !written.is_null() && priority.is_none_or(|it| it > PRIORITY_MAX) {
-            self.refuse(
-                "spec.priority".to_owned(),
-                format!("{written} is invalid; write a number from 0 to {PRIORITY_MAX}"),
-            );
+            let message = format!("{written} is invalid; write a number from 0 to {PRIORITY_MAX}");
+            self.refuse("spec.priority", message);
         }
         Rank::OfCluster {
             is_baseline: kind == PolicyKind::Baseline
@@ -137,10 +128,8 @@ impl Reading<'_> {
                     true => "each direction without rules denies everything",
                     false => "it is ignored",
                 };
-                self.refuse(
-                    format!("spec.{name}"),
-                    format!("is unknown, so {effect}; correct or remove it"),
-                );
+                let message = format!("is unknown, so {effect}; correct or remove it");
+                self.refuse(format!("spec.{name}"), message);
                 has_list |= value.is_array();
             }
         }
@@ -156,10 +145,8 @@ impl Reading<'_> {
     ) -> Vec<Rule> {
         let field = format!("spec.{direction}");
         if !written.is_array() && !written.is_null() {
-            self.refuse(
-                field,
-                "is not a list, so it denies everything; write a list of rules".to_owned(),
-            );
+            let message = "is not a list, so it denies everything; write a list of rules";
+            self.refuse(field, message);
             return vec![denies_everything()];
         }
         let rules = written.as_array().into_iter().flatten().enumerate();
@@ -184,7 +171,7 @@ impl Reading<'_> {
             .as_ref()
             .and_then(|it| misplaced_domains(it, side, rank))
         {
-            self.refuse(format!("{field}.{side}"), message.to_owned());
+            self.refuse(format!("{field}.{side}"), message);
         }
         if let Some(rule) = rule.filter(|_| self.problems.len() == before) {
             return rule;
@@ -203,10 +190,8 @@ impl Reading<'_> {
     /// Reports a problem if more than one of several mutually exclusive fields is set.
     fn check_exclusive(&mut self, field: &str, are_written: &[bool]) {
         if are_written.iter().filter(|it| **it).count() > 1 {
-            self.refuse(
-                field.to_owned(),
-                "has fields that exclude each other; write an entry for each".to_owned(),
-            );
+            let message = "has fields that exclude each other; write an entry for each";
+            self.refuse(field, message);
         }
     }
 
@@ -219,20 +204,16 @@ impl Reading<'_> {
                 Some(PodSelector::across(namespaces, LabelSelector::default()))
             }
             (None, Some(pods)) => {
-                let field = format!("{field}.pods");
-                let namespaces = &pods.namespace_selector;
-                let namespaces =
-                    self.selector(&namespaces.into(), &format!("{field}.namespaceSelector"))?;
-                let pods = self.selector(
-                    &Written::from(&pods.pod_selector),
-                    &format!("{field}.podSelector"),
-                )?;
+                let mut read = |written: &WrittenSelector, name: &str| {
+                    self.selector(&written.into(), &format!("{field}.pods.{name}"))
+                };
+                let namespaces = read(&pods.namespace_selector, "namespaceSelector")?;
+                let pods = read(&pods.pod_selector, "podSelector")?;
                 Some(PodSelector::across(namespaces, pods))
             }
             _ => {
                 let message = "needs either namespaces or pods; write one of them";
-                self.refuse(field.to_owned(), message.to_owned());
-                None
+                self.reject(field, message)
             }
         }
     }
@@ -240,14 +221,11 @@ impl Reading<'_> {
     fn rule(&mut self, field: &str, side: &str, rule: &WrittenRule) -> Option<Rule> {
         let Some(action) = action(&rule.action) else {
             let message = format!("\"{}\" is unknown; write Accept, Deny or Pass", rule.action);
-            self.refuse(format!("{field}.action"), message);
-            return None;
+            return self.reject(format!("{field}.action"), message);
         };
         if rule.peers.is_empty() {
-            self.refuse(
-                format!("{field}.{side}"),
-                "is empty; write at least one peer".to_owned(),
-            );
+            let message = "is empty; write at least one peer";
+            self.refuse(format!("{field}.{side}"), message);
         }
         let mut peers = Vec::new();
         for (number, peer) in rule.peers.iter().enumerate() {
@@ -272,15 +250,9 @@ impl Reading<'_> {
     fn peers(&mut self, field: &str, peer: &WrittenPeer, peers: &mut Vec<Peer>) {
         let names_pods = peer.namespaces.is_some() || peer.pods.is_some();
         let names_domains = !peer.domain_names.is_empty();
-        self.check_exclusive(
-            field,
-            &[
-                names_pods,
-                peer.nodes.is_some(),
-                !peer.networks.is_empty(),
-                names_domains,
-            ],
-        );
+        let (names_nodes, names_networks) = (peer.nodes.is_some(), !peer.networks.is_empty());
+        let kinds = [names_pods, names_nodes, names_networks, names_domains];
+        self.check_exclusive(field, &kinds);
         if names_domains {
             let patterns = peer
                 .domain_names
@@ -292,7 +264,7 @@ impl Reading<'_> {
             let nodes = self.selector(&nodes.into(), &format!("{field}.nodes"));
             return peers.extend(nodes.map(Peer::Nodes));
         }
-        if peer.networks.is_empty() {
+        if !names_networks {
             return peers.extend(self.pods(field, peer).map(Peer::Pods));
         }
         for network in &peer.networks {
@@ -322,10 +294,8 @@ impl Reading<'_> {
     /// Reads an entry of `protocols`, the list of ports in a ClusterNetworkPolicy.
     fn protocol(&mut self, field: &str, port: &WrittenProtocol) -> Option<Port> {
         let [tcp, udp, sctp] = [&port.tcp, &port.udp, &port.sctp].map(Option::is_some);
-        self.check_exclusive(
-            field,
-            &[tcp, udp, sctp, port.destination_named_port.is_some()],
-        );
+        let is_named = port.destination_named_port.is_some();
+        self.check_exclusive(field, &[tcp, udp, sctp, is_named]);
         if let Some(name) = &port.destination_named_port {
             return Some(Port::Named(None, name.clone()));
         }
@@ -339,8 +309,7 @@ impl Reading<'_> {
             .filter_map(|(protocol, numbers)| Some((protocol, numbers.as_ref()?)));
         let Some((protocol, numbers)) = written.next() else {
             let message = "is none of tcp, udp, sctp and destinationNamedPort; write one of them";
-            self.refuse(field.to_owned(), message.to_owned());
-            return None;
+            return self.reject(field, message);
         };
         let Some(port) = &numbers.destination_port else {
             return Some(Port::All(protocol));
@@ -363,8 +332,7 @@ impl Reading<'_> {
         let protocol = written.and_then(|it| Protocol::read(it.protocol.as_deref()));
         let Some((written, protocol)) = written.zip(protocol) else {
             let message = "is none of portNumber, portRange and namedPort, or has an unknown protocol; write one of them";
-            self.refuse(field.to_owned(), message.to_owned());
-            return None;
+            return self.reject(field, message);
         };
         let first = written.port.or(written.start);
         self.range(field, protocol, first, written.port.or(written.end))
@@ -377,15 +345,8 @@ impl Reading<'_> {
         first: Option<i32>,
         last: Option<i32>,
     ) -> Option<Port> {
-        let numbers = first.and_then(port_number).zip(last.and_then(port_number));
-        match numbers.filter(|(first, last)| first <= last) {
-            Some((first, last)) => Some(Port::Range(protocol, first, last)),
-            None => {
-                let message = "needs numbers from 1 to 65535, the lower one first";
-                self.refuse(field.to_owned(), message.to_owned());
-                None
-            }
-        }
+        let message = "needs numbers from 1 to 65535, the lower one first";
+        Port::range(protocol, first, last).or_else(|| self.reject(field, message))
     }
 }
 
@@ -394,13 +355,7 @@ fn misplaced_domains(rule: &Rule, side: &str, rank: Rank) -> Option<&'static str
     rule.domains().next()?;
     if side != "to" || rule.action != Action::Allow {
         Some("has domainNames, which only egress rules with Accept can have; name networks instead")
-    } else if matches!(
-        rank,
-        Rank::OfCluster {
-            is_baseline: true,
-            ..
-        }
-    ) {
+    } else if matches!(rank, Rank::OfCluster { is_baseline, .. } if is_baseline) {
         Some("has domainNames, which a baseline policy cannot have; use the tier Admin")
     } else if rule.names_ports() {
         Some("has domainNames, whose hosts have no named ports; write port numbers")

@@ -47,6 +47,7 @@ use crate::index::cluster::Cluster;
 use crate::index::objects::id::{PolicyId, PolicyKind};
 use crate::index::objects::protocol::Protocol;
 use crate::index::row::owned;
+use crate::index::settings::joined;
 use crate::index::workloads::labels::{PodSelector, SelectorId};
 
 /// An ACL row, with the port groups that must exist for it.
@@ -173,39 +174,23 @@ impl Drafting<'_, '_> {
     /// Adds the ACLs of one rule: one for all its numbered ports, and more for each named port.
     /// `number` is the rule's position, which becomes part of the ACLs' names and UUIDs.
     fn rule(&mut self, number: usize, rule: &Rule, verdict: Verdict) {
-        let ports = rule.ports.as_deref();
-        let numbered = ports.map(|ports| {
-            let is_numbered = |port: &&Port| !matches!(port, Port::Named(..));
-            ports
-                .iter()
-                .filter(is_numbered)
-                .cloned()
-                .collect::<Vec<_>>()
-        });
-        let applies_to = self.group(self.selector, None);
+        let (peers, ports) = (rule.peers.as_deref(), rule.ports.as_deref());
+        let is_numbered = |port: &Port| !matches!(port, Port::Named(..));
         let name = number.to_string();
-        if numbered.as_ref().is_none_or(|ports| !ports.is_empty()) {
-            let ports = numbered
-                .as_deref()
-                .map_or(Predicate::Ip.into(), ports_match);
+        if ports.is_none_or(|ports| ports.iter().any(is_numbered)) {
+            let ports = ports.map_or(Predicate::Ip.into(), ports_match);
             for pattern in BTreeSet::from_iter(rule.domains()) {
                 self.domain(&name, pattern, &ports, verdict);
             }
-            self.add_for_peers(
-                applies_to,
-                &name,
-                rule.peers.as_deref(),
-                ports,
-                None,
-                verdict,
-            );
+            let applies_to = self.group(self.selector, None);
+            self.add_for_peers(applies_to, &name, peers, ports, None, verdict);
         }
         // A port name can have different numbers in different pods, so it needs its own ACLs.
         for port in ports.into_iter().flatten() {
             let Port::Named(protocol, port) = port else {
                 continue;
             };
-            self.named(&name, rule.peers.as_deref(), (*protocol, port), verdict);
+            self.named(&name, peers, (*protocol, port), verdict);
         }
     }
 
@@ -221,12 +206,11 @@ impl Drafting<'_, '_> {
         let Some(Acl { row, .. }) = self.acls.last_mut() else {
             return;
         };
-        let servers = Vec::from_iter(self.dns.iter().map(IpAddr::to_string));
         row.uuid = RowId::<nb::Acl>::derived(&format!("{} {pattern}", row.uuid)).uuid();
         row.label = pattern.label().into();
         row.external_ids.extend([
             (domain_name::NAME.to_owned(), pattern.to_string()),
-            (domain_name::SERVERS.to_owned(), servers.join(" ")),
+            (domain_name::SERVERS.to_owned(), joined(self.dns, " ")),
         ]);
     }
 
@@ -414,11 +398,7 @@ impl Drafting<'_, '_> {
             Direction::Egress => (PortSymbol::Inport, "out", "from-lport"),
         };
         let group = name_of(&applies_to, self.cluster.labels);
-        let PolicyId {
-            kind,
-            namespace,
-            name,
-        } = self.id;
+        let (kind, namespace, name) = (self.id.kind, &self.id.namespace, &self.id.name);
         let policy = match kind {
             PolicyKind::Network => ["np:", namespace, "/", name].concat(),
             PolicyKind::Cluster => format!("cnp:{name}"),
@@ -426,7 +406,7 @@ impl Drafting<'_, '_> {
             PolicyKind::Baseline => format!("banp:{name}"),
         };
         let mut external_ids = owned([(keys::POLICY, &*[kind.name(), name].join("/"))]);
-        if *kind == PolicyKind::Network {
+        if kind == PolicyKind::Network {
             external_ids.insert(keys::NAMESPACE.to_owned(), namespace.to_string());
         }
         let rule = [":", way, number].concat();

@@ -166,6 +166,14 @@ impl Rule {
     }
 }
 
+impl Port {
+    /// Returns `None` unless both are port numbers, the lower one first.
+    pub(super) fn range(protocol: Protocol, first: Option<i32>, last: Option<i32>) -> Option<Self> {
+        let (first, last) = (port_number(first?)?, port_number(last?)?);
+        (first <= last).then_some(Self::Range(protocol, first, last))
+    }
+}
+
 /// Parses a NetworkPolicy. Each returned problem names a field that is invalid or too large.
 ///
 /// If the policy's own pod selector is invalid, the policy allows nothing, and applies to all pods
@@ -192,15 +200,11 @@ pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, 
             let message = format!(
                 "\"{kind}\" is unknown, so both directions are limited; write Ingress or Egress"
             );
-            reading.refuse("spec.policyTypes".to_owned(), message);
+            reading.refuse("spec.policyTypes", message);
         }
     }
-    let has = |kind: &str| {
-        types
-            .into_iter()
-            .flatten()
-            .any(|it| it == kind || is_unknown(it))
-    };
+    let listed = || types.into_iter().flatten();
+    let has = |kind: &str| listed().any(|it| it == kind || is_unknown(it));
     let limits_ingress = types.is_none() || has("Ingress");
     let has_egress_rules = spec.egress.as_ref().is_some_and(|it| !it.is_empty());
     let limits_egress = has("Egress") || types.is_none() && has_egress_rules;
@@ -237,9 +241,19 @@ type Parts<'a> = (
 
 impl Reading<'_> {
     /// Reports a problem in `field`, a path such as `spec.ingress[0].from`.
-    pub(super) fn refuse(&mut self, field: String, message: String) {
+    pub(super) fn refuse(&mut self, field: impl Into<String>, message: impl Into<String>) {
         self.problems
             .push(Diagnostic::new(self.id.reference(), field, message));
+    }
+
+    /// Like [`Reading::refuse`], and returns `None` in place of the field's value.
+    pub(super) fn reject<T>(
+        &mut self,
+        field: impl Into<String>,
+        message: impl Into<String>,
+    ) -> Option<T> {
+        self.refuse(field, message);
+        None
     }
 
     /// Appends "; until then `effect`" to the message of each problem from index `first` on.
@@ -303,19 +317,17 @@ impl Reading<'_> {
     }
 
     pub(super) fn selector(&mut self, written: &Written, field: &str) -> Option<LabelSelector> {
-        let read = LabelSelector::read(written);
-        read.map_err(|(below, message)| {
-            self.refuse(format!("{field}.{below}"), message);
-        })
-        .ok()
+        match LabelSelector::read(written) {
+            Ok(selector) => Some(selector),
+            Err((below, message)) => self.reject(format!("{field}.{below}"), message),
+        }
     }
 
     fn peer(&mut self, field: &str, peer: &networking::NetworkPolicyPeer) -> Option<Peer> {
         if let Some(block) = &peer.ip_block {
             if peer.pod_selector.is_some() || peer.namespace_selector.is_some() {
                 let message = "excludes selectors; write a peer for each";
-                self.refuse(format!("{field}.ipBlock"), message.to_owned());
-                return None;
+                return self.reject(format!("{field}.ipBlock"), message);
             }
             return self.block(field, block);
         }
@@ -329,8 +341,7 @@ impl Reading<'_> {
         match (namespaces, pods) {
             (None, None) => {
                 let message = "is empty; write podSelector, namespaceSelector or ipBlock";
-                self.refuse(field.to_owned(), message.to_owned());
-                None
+                self.reject(field, message)
             }
             (None, Some(pods)) => Some(PodSelector::within(&self.id.namespace, pods?)),
             (Some(namespaces), None) => {
@@ -348,30 +359,25 @@ impl Reading<'_> {
                 "\"{}\" is not a network; write one such as 198.51.100.0/24",
                 block.cidr
             );
-            self.refuse(format!("{field}.ipBlock.cidr"), message);
-            return None;
+            return self.reject(format!("{field}.ipBlock.cidr"), message);
         };
         let count = block.except.as_ref().map_or(0, Vec::len);
         if count > EXCEPTIONS_MAX {
             let message = format!(
                 "has {count} networks, so the whole block is ignored; write at most {EXCEPTIONS_MAX}, and divide the block"
             );
-            self.refuse(format!("{field}.ipBlock.except"), message);
-            return None;
+            return self.reject(format!("{field}.ipBlock.except"), message);
         }
         let mut except = Vec::new();
         for (number, text) in block.except.iter().flatten().enumerate() {
-            match parse(text).filter(|it| overlap(it, &cidr) && it.prefix_len() > cidr.prefix_len())
-            {
-                Some(network) => except.push(network),
-                None => {
-                    let message = format!(
-                        "\"{text}\" is not a part of {cidr}, so the whole block is ignored; correct or remove it"
-                    );
-                    self.refuse(format!("{field}.ipBlock.except[{number}]"), message);
-                    return None;
-                }
-            }
+            let is_part = |it: &IpNet| overlap(it, &cidr) && it.prefix_len() > cidr.prefix_len();
+            let Some(network) = parse(text).filter(is_part) else {
+                let message = format!(
+                    "\"{text}\" is not a part of {cidr}, so the whole block is ignored; correct or remove it"
+                );
+                return self.reject(format!("{field}.ipBlock.except[{number}]"), message);
+            };
+            except.push(network);
         }
         Some(Peer::Block(cidr, except))
     }
@@ -380,30 +386,19 @@ impl Reading<'_> {
         let Some(protocol) = Protocol::read(port.protocol.as_deref()) else {
             let found = port.protocol.as_deref().unwrap_or_default();
             let message = format!("\"{found}\" is not a protocol; write TCP, UDP or SCTP");
-            self.refuse(format!("{field}.protocol"), message);
-            return None;
+            return self.reject(format!("{field}.protocol"), message);
         };
         let first = match (&port.port, port.end_port) {
             (None, None) => return Some(Port::All(protocol)),
             (Some(IntOrString::String(name)), None) => {
                 return Some(Port::Named(Some(protocol), name.clone()));
             }
-            (Some(IntOrString::Int(first)), _) => port_number(*first),
+            (Some(IntOrString::Int(first)), _) => Some(*first),
             (_, Some(_)) => None,
         };
-        let last = match port.end_port {
-            Some(last) => port_number(last),
-            None => first,
-        };
-        match first.zip(last).filter(|(first, last)| first <= last) {
-            Some((first, last)) => Some(Port::Range(protocol, first, last)),
-            None => {
-                let message =
-                    "port and endPort must be numbers from 1 to 65535, the lower one first";
-                self.refuse(field.to_owned(), message.to_owned());
-                None
-            }
-        }
+        let numbers = Port::range(protocol, first, port.end_port.or(first));
+        let message = "port and endPort must be numbers from 1 to 65535, the lower one first";
+        numbers.or_else(|| self.reject(field, message))
     }
 }
 

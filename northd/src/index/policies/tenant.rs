@@ -24,7 +24,6 @@ use ipnet::IpNet;
 
 use super::spec::{Action, Peer, Rule, Spec};
 use crate::index::cluster::Cluster;
-use crate::index::ipam::span::Span;
 use crate::index::objects::id::NetworkId;
 use crate::index::settings::overlap;
 
@@ -38,10 +37,7 @@ pub(super) fn rules_on<'a>(
     if !settings.is_of_tenants(router) {
         return Cow::Borrowed(rules);
     }
-    let networks_of = |span: Span| -> Vec<IpNet> {
-        let texts = settings.addressing.prefixed(span.first(), span.length());
-        texts.filter_map(|text| text.parse().ok()).collect()
-    };
+    let networks_of = |span| Vec::from_iter(settings.addressing.networks(span));
     let networks = cluster.networks.on_router(router);
     let networks = networks.filter(|it| matches!(it, NetworkId::Tenant(_)));
     let specs = networks.filter_map(|it| cluster.networks.spec(it));

@@ -28,12 +28,8 @@ pub(super) struct WrittenRule {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object",
-    rename_all = "camelCase"
-)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct WrittenPeer {
     pub(super) namespaces: Option<WrittenSelector>,
     pub(super) pods: Option<WrittenPods>,
@@ -43,24 +39,16 @@ pub(super) struct WrittenPeer {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object",
-    rename_all = "camelCase"
-)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct WrittenPods {
     pub(super) namespace_selector: WrittenSelector,
     pub(super) pod_selector: WrittenSelector,
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object",
-    rename_all = "camelCase"
-)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct WrittenProtocol {
     pub(super) tcp: Option<WrittenNumbers>,
     pub(super) udp: Option<WrittenNumbers>,
@@ -69,12 +57,8 @@ pub(super) struct WrittenProtocol {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object",
-    rename_all = "camelCase"
-)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct WrittenNumbers {
     pub(super) destination_port: Option<WrittenNumber>,
 }
@@ -87,12 +71,8 @@ pub(super) struct WrittenNumber {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object",
-    rename_all = "camelCase"
-)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct WrittenPort {
     pub(super) port_number: Option<WrittenRange>,
     pub(super) named_port: Option<String>,
@@ -110,12 +90,8 @@ pub(super) struct WrittenRange {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(
-    default,
-    deny_unknown_fields,
-    expecting = "an object",
-    rename_all = "camelCase"
-)]
+#[serde(default, deny_unknown_fields, expecting = "an object")]
+#[serde(rename_all = "camelCase")]
 pub(super) struct WrittenSelector {
     match_labels: Option<BTreeMap<String, String>>,
     match_expressions: Option<Vec<LabelSelectorRequirement>>,
