@@ -3,9 +3,10 @@
 //! Another table is a line in `rows!` below. The public [`NbRow`](super::NbRow) shows only those
 //! tables that it has a variant for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
 use weft_schema::nb::{
@@ -202,10 +203,66 @@ pub(crate) fn switch_side_id(switch: &str) -> Uuid {
     RowId::<LogicalSwitchPort>::derived(&format!("{switch}_to_")).uuid()
 }
 
-/// MAC address of a router port: `0a:57` and four bytes of its UUID. Those of pods begin with
-/// `0a:58`.
-pub(crate) fn router_mac(uuid: Uuid) -> String {
-    let (first, ..) = uuid.as_fields();
+/// UUID of a router's port on a switch.
+pub(crate) fn router_side_id(switch: &str) -> Uuid {
+    RowId::<LogicalRouterPort>::derived(switch).uuid()
+}
+
+/// Name of a router's port on a switch.
+pub(crate) fn router_side_name(switch: &str, router: &str) -> String {
+    format!("{router}_to_{switch}")
+}
+
+/// MAC address of a router's port on a switch: `0a:57` and four bytes of its UUID. Those of pods
+/// begin with `0a:58`.
+pub(crate) fn router_mac(switch: &str) -> String {
+    let (first, ..) = router_side_id(switch).as_fields();
     let [a, b, c, d] = first.to_be_bytes();
     format!("0a:57:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
+}
+
+/// The ports that join a switch and a router: the switch's, and the router's. `networks` and
+/// `option` are those of the router's port.
+pub(crate) fn port_pair(
+    (switch, router): (&str, &str),
+    networks: BTreeSet<String>,
+    option: Option<(String, String)>,
+    external_ids: BTreeMap<String, String>,
+) -> (Row, Row) {
+    let name = router_side_name(switch, router);
+    let switch_side = LogicalSwitchPort {
+        uuid: switch_side_id(switch),
+        name: format!("{switch}_to_{router}"),
+        kind: "router".into(),
+        addresses: ["router".to_owned()].into(),
+        options: [(keys::ROUTER_PORT.to_owned(), name.clone())].into(),
+        external_ids: external_ids.clone(),
+        ..LogicalSwitchPort::default()
+    };
+    let router_side = LogicalRouterPort {
+        uuid: router_side_id(switch),
+        name,
+        mac: router_mac(switch),
+        networks,
+        options: option.into_iter().collect(),
+        external_ids,
+        ..LogicalRouterPort::default()
+    };
+    (switch_side.into(), router_side.into())
+}
+
+/// A static route that has only a prefix and a next hop.
+pub(crate) fn static_route(uuid: Uuid, prefix: IpNet, nexthop: &str) -> Row {
+    Row::from(LogicalRouterStaticRoute {
+        uuid,
+        ip_prefix: prefix.to_string(),
+        nexthop: nexthop.to_owned(),
+        external_ids: owned([]),
+        ..LogicalRouterStaticRoute::default()
+    })
+}
+
+/// The prefix with all addresses of IPv4, or else of IPv6.
+pub(crate) fn everything(is_ipv4: bool) -> String {
+    String::from(if is_ipv4 { "0.0.0.0/0" } else { "::/0" })
 }

@@ -20,7 +20,7 @@ use uuid::Uuid;
 use weft_schema::keys;
 
 use super::cluster::Cluster;
-use super::objects::id::{InterfaceId, NetworkId, PodId, PortId};
+use super::objects::id::{NetworkId, PodId, PortId};
 use super::row::{Delta, Row, switch_side_id};
 use super::services::{GroupId, ServiceRows};
 use super::workloads::machines::rows::dhcp_id;
@@ -101,8 +101,8 @@ impl Rows {
         for machine in &touched.machines {
             touched.ports.insert(PortId::first(machine));
             for (name, network) in cluster.pods.secondary_of(machine) {
-                let interface = InterfaceId::secondary(machine.clone(), name);
-                touched.ports.insert(PortId::new(network, &interface));
+                let port = PortId::secondary(network.clone(), machine, name);
+                touched.ports.insert(port);
             }
         }
         // A tenant's port lists the addresses of the pod's first port too (`rows/tenant.rs`).

@@ -47,22 +47,16 @@ impl Addressing {
     /// another IPv6 network.
     #[must_use]
     pub(crate) fn index(self, address: IpAddr) -> Option<u32> {
-        match address {
-            IpAddr::V4(address) => self.ipv4.then(|| address.to_bits()),
-            IpAddr::V6(address) => {
-                let index = low_bits(address);
-                (ipv6(self.ipv6?, index) == address).then_some(index)
-            }
-        }
+        let index = low_bits(address);
+        let is_ours = self.addresses(index).any(|it| it == address);
+        is_ours.then_some(index)
     }
 
     /// The addressing of these networks: at most one of each family.
     #[must_use]
     pub(crate) fn of(networks: &[IpNet]) -> Self {
         Self {
-            ipv4: networks
-                .iter()
-                .any(|network| matches!(network, IpNet::V4(_))),
+            ipv4: networks.iter().any(|it| it.addr().is_ipv4()),
             ipv6: networks.iter().find_map(|network| match network {
                 IpNet::V6(network) => Some(*network),
                 IpNet::V4(_) => None,
@@ -83,7 +77,13 @@ fn ipv6(network: Ipv6Net, index: u32) -> Ipv6Addr {
     Ipv6Addr::from_bits(high | u128::from(index))
 }
 
-fn low_bits(address: Ipv6Addr) -> u32 {
-    let [.., a, b, c, d] = address.octets();
-    u32::from_be_bytes([a, b, c, d])
+/// The low 32 bits of an address.
+pub(crate) fn low_bits(address: IpAddr) -> u32 {
+    match address {
+        IpAddr::V4(address) => address.to_bits(),
+        IpAddr::V6(address) => {
+            let [.., a, b, c, d] = address.octets();
+            u32::from_be_bytes([a, b, c, d])
+        }
+    }
 }

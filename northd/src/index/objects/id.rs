@@ -275,6 +275,12 @@ impl PortId {
         }
     }
 
+    /// The port of a pod's secondary interface with this name.
+    pub(crate) fn secondary(network: NetworkId, pod: &PodId, name: &Arc<str>) -> Self {
+        let interface = InterfaceId::secondary(pod.clone(), name);
+        Self { network, interface }
+    }
+
     /// Reads `namespace` and `pod` in `external_ids` of a port.
     pub(crate) fn parse(network: &str, interface: &str) -> Self {
         let mut parts = interface.splitn(3, '/');

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_schema::internal::{HOST_ROUTES, MULTICAST};
-use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
+use weft_schema::nb::{LogicalRouter, LogicalSwitch};
 use weft_schema::{RowId, keys};
 
 use super::EgressLists;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::NetworkId;
-use crate::index::row::{Row, owned, router_mac, switch_side_id};
+use crate::index::row::{Row, owned, port_pair, router_side_id, switch_side_id};
 use crate::index::services::{GroupId, ServiceRows};
 use crate::index::topology::hosts;
 
@@ -90,30 +90,11 @@ pub(super) fn router_pair(network: &NetworkId, cluster: &Cluster<'_>) -> Option<
         return None;
     }
     let name = network.to_string();
-    let router_port = format!("{router}_to_{name}");
-    let uuid = router_port_id(network);
-    let switch_side = LogicalSwitchPort {
-        uuid: switch_side_id(&name),
-        name: format!("{name}_to_{router}"),
-        kind: "router".into(),
-        addresses: ["router".to_owned()].into(),
-        options: [(keys::ROUTER_PORT.to_owned(), router_port.clone())].into(),
-        external_ids: owned([(keys::NAMESPACE, &*name)]),
-        ..LogicalSwitchPort::default()
-    };
     // Pod addresses that are in no prefix of this port need a route each.
     let host_routes = cluster.addresses.has_host_routes(network);
     let host_routes = host_routes.then(|| (HOST_ROUTES.to_owned(), "true".to_owned()));
-    let router_side = LogicalRouterPort {
-        uuid,
-        name: router_port,
-        mac: router_mac(uuid),
-        networks: addresses,
-        options: host_routes.into_iter().collect(),
-        external_ids: owned([(keys::NAMESPACE, &*name)]),
-        ..LogicalRouterPort::default()
-    };
-    Some((switch_side.into(), router_side.into()))
+    let ids = owned([(keys::NAMESPACE, &*name)]);
+    Some(port_pair((&*name, &**router), addresses, host_routes, ids))
 }
 
 pub(super) fn switch_id(network: &NetworkId) -> Uuid {
@@ -126,7 +107,7 @@ pub(super) fn router_id(name: &str) -> Uuid {
 
 /// UUID of a router's port on a network.
 pub(super) fn router_port_id(network: &NetworkId) -> Uuid {
-    RowId::<LogicalRouterPort>::derived(&network.to_string()).uuid()
+    router_side_id(&network.to_string())
 }
 
 #[cfg(test)]

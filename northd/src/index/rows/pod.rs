@@ -13,10 +13,11 @@ use weft_schema::internal::WORKLOAD;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
-use super::{network, tenant};
+use super::tenant;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
 use crate::index::row::{Row, owned, router_mac};
+use crate::index::settings::joined;
 use crate::index::workloads::identity::Digest;
 use crate::index::workloads::machines;
 
@@ -33,23 +34,16 @@ pub(super) fn port(
         (keys::REQUESTED_CHASSIS.to_owned(), request.node.to_string()),
         (keys::IFACE_ID_VER.to_owned(), kubelet_uid),
     ]);
-    let list = |addresses: &[IpAddr]| {
-        let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-        addresses.join(" ")
-    };
     let mut addresses = assignment.addresses;
-    addresses.extend(
-        tenant::shown_addresses(port, cluster)
-            .iter()
-            .map(|(shown, _)| *shown),
-    );
-    let addresses = format!("{} {}", assignment.mac, list(&addresses));
+    let shown = tenant::shown_addresses(port, cluster);
+    addresses.extend(shown.iter().map(|(shown, _)| *shown));
+    let addresses = format!("{} {}", assignment.mac, joined(&addresses, " "));
     let mut external_ids = owned([
         (keys::NAMESPACE, &*port.network.to_string()),
         (keys::POD, &*port.interface.to_string()),
         (keys::UID, &request.uid),
         (keys::ADDRESSES, &assignment.prefixed.join(" ")),
-        (keys::GATEWAYS, &list(&assignment.gateways)),
+        (keys::GATEWAYS, &joined(&assignment.gateways, " ")),
     ]);
     // The identity is a hash of the labels that the pod had when it got its address. It never
     // changes, so the row is marked if the labels differ now.
@@ -83,11 +77,7 @@ pub(super) fn port(
     if let Some(launchers) = cluster.machines.attached(&port.interface.pod) {
         machines::rows::reserve(&mut row, port, launchers);
         let domain = &*cluster.settings.features.cluster_domain;
-        let server = (
-            router_mac(network::router_port_id(&port.network)),
-            dns,
-            domain,
-        );
+        let server = (router_mac(&port.network.to_string()), dns, domain);
         dhcp = machines::rows::dhcp(&row, port, server).filter(|_| port.interface.name.is_none());
         row.dhcpv4_options = dhcp.as_ref().map(|it| it.uuid);
     }
@@ -118,8 +108,7 @@ fn peers(host: &[IpAddr], dns: &[IpAddr]) -> [(String, String); 2] {
     let list = |addresses: &[IpAddr]| {
         let mut networks: Vec<IpNet> = addresses.iter().copied().map(IpNet::from).collect();
         networks.sort_unstable();
-        let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
-        networks.join(" ")
+        joined(networks, " ")
     };
     [
         (keys::PEERS.to_owned(), list(&[host, dns].concat())),

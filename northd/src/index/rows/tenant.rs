@@ -15,13 +15,11 @@
 
 use std::net::IpAddr;
 
-use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::nb::LogicalRouterStaticRoute;
 
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{NetworkId, PortId};
-use crate::index::row::{Row, owned};
+use crate::index::row::{Row, static_route};
 
 /// The shown addresses of a port's pod, each with the port's own address of that family. Empty
 /// unless the port is on a tenant's network.
@@ -37,17 +35,9 @@ pub(super) fn shown_addresses(port: &PortId, cluster: &Cluster<'_>) -> Vec<(IpAd
         return Vec::new();
     }
     let own = addresses.addresses_of(port);
-    let with_own = |shown: IpAddr| {
-        Some((
-            shown,
-            *own.iter().find(|it| it.is_ipv4() == shown.is_ipv4())?,
-        ))
-    };
-    addresses
-        .addresses_of(&first)
-        .into_iter()
-        .filter_map(with_own)
-        .collect()
+    let own_like = |shown: IpAddr| own.iter().find(|it| it.is_ipv4() == shown.is_ipv4());
+    let shown = addresses.addresses_of(&first).into_iter();
+    shown.filter_map(|it| Some((it, *own_like(it)?))).collect()
 }
 
 /// The IPv4 and the IPv6 route to a port's shown addresses; `None` for one that does not exist.
@@ -56,14 +46,8 @@ pub(super) fn routes(port: &PortId, cluster: &Cluster<'_>) -> [(Uuid, Option<Row
     let [ipv4, ipv6] = route_ids(port.interface.port_uuid());
     [(ipv4, true), (ipv6, false)].map(|(uuid, is_ipv4)| {
         let of_family = shown.iter().find(|(it, _)| it.is_ipv4() == is_ipv4);
-        let row = of_family.map(|(shown, own)| LogicalRouterStaticRoute {
-            uuid,
-            ip_prefix: IpNet::from(*shown).to_string(),
-            nexthop: own.to_string(),
-            external_ids: owned([]),
-            ..LogicalRouterStaticRoute::default()
-        });
-        (uuid, row.map(Row::from))
+        let row = of_family.map(|&(shown, own)| static_route(uuid, shown.into(), &own.to_string()));
+        (uuid, row)
     })
 }
 

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::nb::{LoadBalancer, LoadBalancerGroup};
-use weft_schema::{RowId, keys, service};
+use weft_schema::{RowId, service};
 
 use crate::index::objects::id::ServiceId;
-use crate::index::row::Row;
+use crate::index::row::{Row, owned};
 use crate::index::settings::Settings;
 
 /// A load balancer group.
@@ -82,7 +82,7 @@ impl ServiceRows {
             uuid: RowId::<LoadBalancer>::derived(NETWORK_ROW).uuid(),
             name: NETWORK_ROW.to_owned(),
             options: [hairpin_option(), (SERVICE_NETWORKS.to_owned(), networks)].into(),
-            external_ids: [(keys::OWNER.to_owned(), keys::OWNER_NORTHD.to_owned())].into(),
+            external_ids: owned([]),
             ..LoadBalancer::default()
         };
         let router = || Arc::clone(&settings.router);

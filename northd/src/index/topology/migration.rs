@@ -33,7 +33,7 @@ use crate::index::objects::object::Pod;
 pub(crate) use self::rows::port_id;
 
 /// Nodes and pods during a migration.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Migration {
     /// Networks of the old pods; empty without a migration.
     old_cidrs: Vec<IpNet>,
@@ -77,12 +77,7 @@ impl Migration {
     pub(crate) fn new(old_cidrs: Vec<IpNet>) -> Self {
         Self {
             old_cidrs,
-            nodes: BTreeMap::new(),
-            pods: BTreeMap::new(),
-            dirty_pods: BTreeSet::new(),
-            dirty_nodes: BTreeSet::new(),
-            ports: BTreeSet::new(),
-            routes: BTreeSet::new(),
+            ..Self::default()
         }
     }
 

@@ -83,25 +83,19 @@ impl Cluster<'_> {
             gateway: None,
         }];
         for (name, network) in self.pods.secondary_of(pod) {
-            let port = PortId {
-                network: network.clone(),
-                interface: InterfaceId::secondary(pod.clone(), name),
-            };
+            let port = PortId::secondary(network.clone(), pod, name);
             let assignment = self.addresses.assignment(&port)?;
-            let gateway = self.pods.settings_of(pod, name).default_route;
+            let mut gateway = self.pods.settings_of(pod, name).default_route;
+            if gateway.as_ref().is_some_and(Vec::is_empty) {
+                gateway = Some(assignment.gateways);
+            }
             all.push(Status {
                 name: network.to_string(),
                 interface: name.to_string(),
                 ips: assignment.addresses.into_iter().collect(),
                 mac: assignment.mac,
                 default: false,
-                gateway: gateway.map(|it| {
-                    if it.is_empty() {
-                        assignment.gateways
-                    } else {
-                        it
-                    }
-                }),
+                gateway,
             });
         }
         let present = selections.status.as_deref().unwrap_or_default();

@@ -202,13 +202,11 @@ impl Pods {
 
     /// The port at which Services and other pods of its namespace reach a pod.
     pub(crate) fn serving_port(&self, pod: &PodId) -> PortId {
-        match self.is_tenant(&pod.namespace) {
-            true => PortId {
-                network: NetworkId::Tenant(Arc::clone(&pod.namespace)),
-                interface: InterfaceId::secondary(pod.clone(), &TENANT_INTERFACE.into()),
-            },
-            false => PortId::first(pod),
+        if !self.is_tenant(&pod.namespace) {
+            return PortId::first(pod);
         }
+        let network = NetworkId::Tenant(Arc::clone(&pod.namespace));
+        PortId::secondary(network, pod, &TENANT_INTERFACE.into())
     }
 
     pub(crate) fn interface(&self, port: &PortId) -> Option<&Interface> {
@@ -284,10 +282,7 @@ impl Pods {
         }
         let interface = annotation.strip_prefix(ALLOCATION)?.strip_prefix('.')?;
         let (name, network) = self.secondary.get(pod)?.get_key_value(interface)?;
-        Some(PortId {
-            network: network.clone(),
-            interface: InterfaceId::secondary(pod.clone(), name),
-        })
+        Some(PortId::secondary(network.clone(), pod, name))
     }
 
     /// Replaces the list of a pod's secondary interfaces. Returns the ports that are not on it any
@@ -300,10 +295,7 @@ impl Pods {
         let gone = before
             .into_iter()
             .filter(|(name, network)| now.get(name) != Some(network));
-        let gone = gone.map(|(name, network)| PortId {
-            network,
-            interface: InterfaceId::secondary(pod.clone(), &name),
-        });
+        let gone = gone.map(|(name, network)| PortId::secondary(network, pod, &name));
         let removed = gone.filter_map(|port| self.remove_port(port)).collect();
         if !now.is_empty() {
             self.secondary.insert(pod.clone(), now);
@@ -328,10 +320,7 @@ impl Pods {
         secondary: Secondary,
         stored: Option<&str>,
     ) {
-        let port = PortId {
-            network: secondary.network,
-            interface: InterfaceId::secondary(pod.clone(), &secondary.interface),
-        };
+        let port = PortId::secondary(secondary.network, pod, &secondary.interface);
         let addresses = Some(secondary.addresses).filter(|it| !it.is_empty());
         let spec = InterfaceSpec {
             addresses: addresses.map(Arc::from),

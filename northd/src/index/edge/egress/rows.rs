@@ -14,7 +14,8 @@ use weft_schema::internal::holder::{EGRESS_IP, HOST_ADDRESSES, TUNNEL_ADDRESSES}
 use weft_schema::nb::{LogicalRouterPolicy, Nat, PortGroup};
 
 use crate::index::cluster::Cluster;
-use crate::index::row::{Row, owned};
+use crate::index::row::{Row, everything, owned};
+use crate::index::settings::display_list;
 
 /// Returns the group with the ports of the pods that an object applies to.
 pub(super) fn group(object: &str, ports: &BTreeSet<Uuid>) -> Row {
@@ -57,12 +58,7 @@ pub(super) fn translation(object: &str, address: IpAddr) -> Row {
         uuid: RowId::<Nat>::derived(&format!("_egress {address}")).uuid(),
         kind: "snat".to_owned(),
         external_ip: address.to_string(),
-        logical_ip: if address.is_ipv4() {
-            "0.0.0.0/0"
-        } else {
-            "::/0"
-        }
-        .to_owned(),
+        logical_ip: everything(address.is_ipv4()),
         external_ids: owned([(EGRESS_IP, object)]),
         ..Nat::default()
     };
@@ -83,8 +79,7 @@ pub(super) fn exceptions(is_ipv4: bool, cluster: &Cluster<'_>) -> Vec<Row> {
     let networks = addresses.copied().map(IpNet::from).chain(inside.concat());
     let networks = networks.filter(|it| it.addr().is_ipv4() == is_ipv4);
     let networks = IpNet::aggregate(&networks.collect());
-    let lists = networks.chunks(NETWORKS_MAX);
-    let lists = lists.map(|it| Vec::from_iter(it.iter().map(IpNet::to_string)).join(", "));
+    let lists = networks.chunks(NETWORKS_MAX).map(display_list);
     // Without an API server, the nodes file has the tunnel addresses, and northd gets only names.
     let from_files = cluster.settings.derives_endpoints;
     let lists = lists.chain(from_files.then(|| format!("${TUNNEL_ADDRESSES}")));

@@ -21,6 +21,7 @@ use crate::index::objects::annotations::HEALTH_CHECKS;
 use crate::index::objects::id::PodId;
 use crate::index::objects::object::Pod;
 use crate::index::row::owned;
+use crate::index::settings::joined;
 
 /// A pod that answers health checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,13 +101,9 @@ impl Hosts {
 /// An entry of `vips` that sends checks for `vip` to all nodes' endpoints of the same family.
 pub(crate) fn health_vip(vip: SocketAddr, placement: &Placement) -> (String, String) {
     let addresses: BTreeSet<&IpAddr> = placement.nodes.values().flatten().collect();
-    let addresses = addresses
-        .into_iter()
-        .filter(|it| it.is_ipv4() == vip.is_ipv4());
-    let list: Vec<String> = addresses
-        .map(|it| SocketAddr::new(*it, HEALTH_PORT).to_string())
-        .collect();
-    (vip.to_string(), list.join(","))
+    let addresses = addresses.iter().filter(|it| it.is_ipv4() == vip.is_ipv4());
+    let endpoints = addresses.map(|it| SocketAddr::new(**it, HEALTH_PORT));
+    (vip.to_string(), joined(endpoints, ","))
 }
 
 pub(super) fn row_id() -> Uuid {

@@ -10,16 +10,18 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::internal::settings::Encapsulation;
 use weft_schema::internal::{direct, vxlan};
-use weft_schema::nb::{
-    LoadBalancer, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort,
-};
+use weft_schema::nb::{LoadBalancer, LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::service::NODE_PORTS;
 use weft_schema::{RowId, keys};
 
 use super::{Hosts, ROUTER, health};
-use crate::index::ipam::addressing::mac;
+use crate::index::ipam::addressing::{low_bits, mac};
 use crate::index::ipam::choice::address_at;
-use crate::index::row::{Row, owned, router_mac, switch_side_id};
+use crate::index::row::{
+    Row, everything, owned, port_pair, router_side_id, router_side_name, static_route,
+    switch_side_id,
+};
+use crate::index::settings::joined;
 
 impl Hosts {
     /// Returns whether the hosts' switch exists: it does if there is a host.
@@ -44,11 +46,11 @@ impl Hosts {
         }
         let pair = self.has_switch().then(|| self.router_pair());
         let (switch_side, router_side) = pair.unzip();
-        rows.push((switch_side_id(JOIN), switch_side.map(Row::from)));
-        rows.push((router_port_id(), router_side.map(Row::from)));
+        rows.push((switch_side_id(JOIN), switch_side));
+        rows.push((router_port_id(), router_side));
         for cidr in &self.settings.cluster_cidrs {
             let row = self.has_switch().then(|| discard(cidr));
-            rows.push((discard_id(cidr), row.map(Row::from)));
+            rows.push((discard_id(cidr), row));
         }
         let unserved = self.has_switch().then(unserved_node_ports);
         rows.push((unserved_id(), unserved.map(Row::from)));
@@ -83,13 +85,11 @@ impl Hosts {
 
     /// Static routes of the cluster's router: to each node's host, and those that discard.
     pub(crate) fn routes(&self) -> Vec<Uuid> {
-        let nodes = self.numbers.keys();
-        let mut routes: Vec<Uuid> = nodes
-            .flat_map(|node| {
-                let families = self.settings.join_cidrs.iter();
-                families.map(move |network| route_id(node, network.addr().is_ipv4()))
-            })
-            .collect();
+        let mut routes = Vec::new();
+        for network in &self.settings.join_cidrs {
+            let nodes = self.numbers.keys();
+            routes.extend(nodes.map(|node| route_id(node, network.addr().is_ipv4())));
+        }
         if self.has_switch() {
             routes.extend(self.settings.cluster_cidrs.iter().map(discard_id));
         }
@@ -99,14 +99,10 @@ impl Hosts {
 
     fn port(&self, node: &Arc<str>) -> Option<LogicalSwitchPort> {
         let number = *self.numbers.get(node)?;
-        let list = |number: u64, show: &dyn Fn(IpAddr) -> String| {
-            let addresses: Vec<String> = self.addresses_at(number).map(show).collect();
-            addresses.join(" ")
-        };
-        let own = list(number, &|address| address.to_string());
-        let prefixed = list(number, &|address| IpNet::from(address).to_string());
-        let gateways = list(ROUTER, &|address| address.to_string());
-        let mac = self.mac(number);
+        let own = joined(self.addresses_at(number), " ");
+        let prefixed = joined(self.addresses_at(number).map(IpNet::from), " ");
+        let gateways = joined(self.addresses_at(ROUTER), " ");
+        let mac = mac(self.addresses_at(number).next().map_or(0, low_bits));
         let mut external_ids = owned([
             (keys::NODE, &**node),
             (keys::ADDRESSES, &prefixed),
@@ -144,17 +140,6 @@ impl Hosts {
         words.join(" ")
     }
 
-    fn mac(&self, number: u64) -> String {
-        let low = match self.addresses_at(number).next() {
-            Some(IpAddr::V4(address)) => address.to_bits(),
-            Some(IpAddr::V6(address)) => {
-                u32::from_be_bytes(address.octets().last_chunk().copied().unwrap_or_default())
-            }
-            None => 0,
-        };
-        mac(low)
-    }
-
     /// The default route of a node's pods, through their host.
     fn route(&self, node: &Arc<str>, is_ipv4: bool) -> Option<LogicalRouterStaticRoute> {
         let number = *self.numbers.get(node)?;
@@ -162,54 +147,31 @@ impl Hosts {
         let address = addresses.find(|address| address.is_ipv4() == is_ipv4)?;
         Some(LogicalRouterStaticRoute {
             uuid: route_id(node, is_ipv4),
-            ip_prefix: if is_ipv4 { "0.0.0.0/0" } else { "::/0" }.to_owned(),
+            ip_prefix: everything(is_ipv4),
             nexthop: address.to_string(),
-            output_port: Some(self.router_port_name()),
+            output_port: Some(router_side_name(JOIN, &self.settings.router)),
             options: [(keys::NODE.to_owned(), node.to_string())].into(),
             external_ids: owned([(keys::NODE, &**node)]),
             ..LogicalRouterStaticRoute::default()
         })
     }
 
-    fn router_pair(&self) -> (LogicalSwitchPort, LogicalRouterPort) {
-        let name = self.router_port_name();
-        let uuid = router_port_id();
+    fn router_pair(&self) -> (Row, Row) {
         let networks = self.settings.join_cidrs.iter();
         let networks = networks
             .map(|network| format!("{}/{}", address_at(network, ROUTER), network.prefix_len()));
-        let switch_side = LogicalSwitchPort {
-            uuid: switch_side_id(JOIN),
-            name: format!("{JOIN}_to_{}", self.settings.router),
-            kind: "router".into(),
-            addresses: ["router".to_owned()].into(),
-            options: [(keys::ROUTER_PORT.to_owned(), name.clone())].into(),
-            external_ids: owned([]),
-            ..LogicalSwitchPort::default()
-        };
-        let router_side = LogicalRouterPort {
-            uuid,
-            name,
-            mac: router_mac(uuid),
-            networks: networks.collect(),
-            options: self.encapsulation().into_iter().collect(),
-            external_ids: owned([]),
-            ..LogicalRouterPort::default()
-        };
-        (switch_side, router_side)
+        let names = (JOIN, &*self.settings.router);
+        port_pair(names, networks.collect(), self.encapsulation(), owned([]))
     }
 
     /// Returns the option for the setting `encapsulation`. Geneve needs none.
     fn encapsulation(&self) -> Option<(String, String)> {
-        let networks = Vec::from_iter(self.settings.cluster_cidrs.iter().map(IpNet::to_string));
+        let networks = joined(&self.settings.cluster_cidrs, " ");
         match self.settings.features.encapsulation {
             Encapsulation::Geneve => None,
             Encapsulation::Vxlan => Some((vxlan::OPTION.to_owned(), "true".to_owned())),
-            Encapsulation::None => Some((direct::NETWORKS.to_owned(), networks.join(" "))),
+            Encapsulation::None => Some((direct::NETWORKS.to_owned(), networks)),
         }
-    }
-
-    fn router_port_name(&self) -> String {
-        format!("{}_to_{JOIN}", self.settings.router)
     }
 }
 
@@ -223,14 +185,8 @@ pub(crate) fn record_of(port: &LogicalSwitchPort) -> Option<(Arc<str>, IpAddr)> 
 /// Discards packets for addresses of the cluster that no pod has. The default route would send them
 /// to the host, and the host would send them back. This route also saves flows: other nodes reach
 /// all pods of a node by one prefix, because any node may discard packets for its unused addresses.
-fn discard(cidr: &IpNet) -> LogicalRouterStaticRoute {
-    LogicalRouterStaticRoute {
-        uuid: discard_id(cidr),
-        ip_prefix: cidr.to_string(),
-        nexthop: "discard".to_owned(),
-        external_ids: owned([]),
-        ..LogicalRouterStaticRoute::default()
-    }
+fn discard(cidr: &IpNet) -> Row {
+    static_route(discard_id(cidr), *cidr, "discard")
 }
 
 /// Rejects connections to node ports that no Service has. Hosts send all node ports into the pod
@@ -255,7 +211,7 @@ pub(crate) fn switch_id() -> Uuid {
 
 /// UUID of the router's port on the hosts' switch.
 pub(crate) fn router_port_id() -> Uuid {
-    RowId::<LogicalRouterPort>::derived(JOIN).uuid()
+    router_side_id(JOIN)
 }
 
 fn port_name(node: &str) -> String {

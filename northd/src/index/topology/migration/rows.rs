@@ -18,7 +18,8 @@ use weft_schema::nb::{LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort
 
 use super::Migration;
 use crate::index::objects::id::PodId;
-use crate::index::row::{Row, owned};
+use crate::index::row::{Row, owned, static_route};
+use crate::index::settings::joined;
 use crate::index::topology::hosts::Hosts;
 
 impl Migration {
@@ -101,11 +102,10 @@ fn port(pod: &PodId, addresses: &[IpAddr]) -> Option<Row> {
     // The column needs a MAC address. No frame has this one.
     let [a, b, c, d, e, ..] = *uuid.as_bytes();
     let mac = format!("0e:{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}");
-    let words = std::iter::once(mac).chain(addresses.iter().map(ToString::to_string));
     let row = LogicalSwitchPort {
         uuid,
         name: port_name(pod),
-        addresses: [words.collect::<Vec<_>>().join(" ")].into(),
+        addresses: [format!("{mac} {}", joined(addresses, " "))].into(),
         external_ids: owned([]),
         ..LogicalSwitchPort::default()
     };
@@ -126,16 +126,8 @@ fn routes_to(
         let uuid = RowId::<LogicalRouterStaticRoute>::derived(&name).uuid();
         let prefix = prefixes.iter().find(|it| it.addr().is_ipv4() == is_ipv4);
         let hop = hops.iter().find(|it| it.is_ipv4() == is_ipv4);
-        let row = prefix
-            .zip(hop)
-            .map(|(prefix, hop)| LogicalRouterStaticRoute {
-                uuid,
-                ip_prefix: prefix.trunc().to_string(),
-                nexthop: hop.to_string(),
-                external_ids: owned([]),
-                ..LogicalRouterStaticRoute::default()
-            });
-        (uuid, row.map(Row::from))
+        let route = |(to, hop): (&IpNet, &IpAddr)| static_route(uuid, to.trunc(), &hop.to_string());
+        (uuid, prefix.zip(hop).map(route))
     })
 }
 

@@ -14,6 +14,7 @@ use weft_schema::{RowId, keys};
 
 use super::launcher::{Attached, PREFIX};
 use crate::index::objects::id::{InterfaceId, PortId};
+use crate::index::row::owned;
 
 /// Reserves a port of a machine for its launchers.
 pub(in crate::index) fn reserve(row: &mut LogicalSwitchPort, port: &PortId, by: &[Attached]) {
@@ -72,12 +73,11 @@ pub(in crate::index) fn dhcp(
     let name = port.interface.pod.name.strip_prefix(PREFIX)?;
     options.insert("hostname", format!("{name:?}"));
     let options = options.into_iter().map(|(key, it)| (key.to_owned(), it));
-    let owner = (keys::OWNER.to_owned(), keys::OWNER_NORTHD.to_owned());
     Some(DhcpOptions {
         uuid: dhcp_id(port),
         cidr: network.to_string(),
         options: options.collect(),
-        external_ids: [owner].into(),
+        external_ids: owned([]),
     })
 }
 

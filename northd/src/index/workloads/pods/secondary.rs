@@ -35,7 +35,7 @@ pub(super) struct Secondary {
 }
 
 /// An item of a list in JSON.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct Selection {
     name: String,
     namespace: Option<String>,
@@ -136,9 +136,7 @@ fn selection(word: &str) -> Selection {
         name: name.to_owned(),
         namespace,
         interface,
-        ips: Vec::new(),
-        mac: None,
-        options: Map::new(),
+        ..Selection::default()
     }
 }
 
