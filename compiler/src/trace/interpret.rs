@@ -83,33 +83,23 @@ pub fn interpret_among(
         },
     };
     let mut root = Trace::default();
+    let at = |from_outside| Place {
+        node: node.clone(),
+        datapath,
+        from_outside,
+    };
     match run.outlet_on(node, datapath, port) {
         Some(_) if run.drops_as_closed(node, port, &mut root) => {}
         Some(Outlet::Bound(bound)) if bound == *node => {
-            let at = Place {
-                node: node.clone(),
-                datapath,
-                from_outside: false,
-            };
-            run.enter(&at, port, bare(packet), &mut root);
+            run.enter(&at(false), port, bare(packet), &mut root);
         }
         Some(Outlet::Localnet(nodes)) if nodes.contains(node) => {
-            let at = Place {
-                node: node.clone(),
-                datapath,
-                from_outside: true,
-            };
-            run.enter(&at, port, bare(packet), &mut root);
+            run.enter(&at(true), port, bare(packet), &mut root);
         }
         Some(Outlet::Unbound) if network.has_localport(port, node) => {
-            let at = Place {
-                node: node.clone(),
-                datapath,
-                from_outside: true,
-            };
-            run.enter(&at, port, bare(packet), &mut root);
+            run.enter(&at(true), port, bare(packet), &mut root);
         }
-        _ => root.leaf(Event::Dropped(format!("port {port:?} is not on {node}"))),
+        _ => root.dropped(format!("port {port:?} is not on {node}")),
     }
     run.outcome.trace = root;
     run.outcome
@@ -151,7 +141,7 @@ impl Run<'_> {
     fn first_stage(&mut self, at: &Place, pipeline: Pipeline, packet: &Packet, trace: &mut Trace) {
         match Stage::first(at.datapath.kind, pipeline) {
             Some(stage) => self.stage(at, stage, packet, trace),
-            None => trace.leaf(Event::Dropped("the pipeline has no stage".to_owned())),
+            None => trace.dropped("the pipeline has no stage"),
         }
     }
 
@@ -159,9 +149,7 @@ impl Run<'_> {
         self.lookups_left = self.lookups_left.saturating_sub(1);
         if self.lookups_left == 0 || self.depth >= MAX_DEPTH {
             if !self.outcome.is_cut {
-                trace.leaf(Event::Dropped(
-                    "stopped, because the flows form a loop".to_owned(),
-                ));
+                trace.dropped("stopped, because the flows form a loop");
             }
             self.outcome.is_cut = true;
             return;
@@ -222,7 +210,7 @@ impl Run<'_> {
             match (packet.apply(action), action) {
                 (Applied::Done, _) => {}
                 (Applied::Expired, _) => {
-                    trace.leaf(Event::Dropped("the TTL has expired".to_owned()));
+                    trace.dropped("the TTL has expired");
                     return;
                 }
                 (Applied::Elsewhere, Action::Next { pipeline, table }) => {
@@ -235,7 +223,7 @@ impl Run<'_> {
                     };
                     match stage {
                         Some(stage) => self.stage(at, stage, &packet, trace),
-                        None => trace.leaf(Event::Dropped(format!("{action} has no target stage"))),
+                        None => trace.dropped(format!("{action} has no target stage")),
                     }
                 }
                 (Applied::Elsewhere, _) => self.act(at, (here, actions), action, &packet, trace),
@@ -260,7 +248,7 @@ impl Run<'_> {
                 choices,
             } => {
                 let Some(stage) = here.following() else {
-                    trace.leaf(Event::Dropped(format!("{action} has no target stage")));
+                    trace.dropped(format!("{action} has no target stage"));
                     return;
                 };
                 // The interpreter cannot compute the switch's hash, so it follows every choice.
@@ -324,7 +312,7 @@ impl Run<'_> {
             }
             Action::Deliver { datapath, port } | Action::Locate { datapath, port } => {
                 let Some(datapath) = network.switch_with(datapath, port) else {
-                    trace.leaf(Event::Dropped(format!("there is no datapath {datapath:?}")));
+                    trace.dropped(format!("there is no datapath {datapath:?}"));
                     return;
                 };
                 let at = Place {
@@ -347,7 +335,7 @@ impl Run<'_> {
                 }
                 None => {
                     let reason = format!("this packet must not be answered with {}", with.name());
-                    trace.leaf(Event::Dropped(reason));
+                    trace.dropped(reason);
                 }
             },
             _ => {}
@@ -404,7 +392,7 @@ impl Run<'_> {
     fn follow(&mut self, at: &Place, stage: Stage, packet: &Packet, trace: &mut Trace) {
         match stage.following() {
             Some(stage) => self.stage(at, stage, packet, trace),
-            None => trace.leaf(Event::Dropped("no stage follows".to_owned())),
+            None => trace.dropped("no stage follows"),
         }
     }
 
@@ -441,9 +429,9 @@ impl Run<'_> {
             Some(Outlet::Joined { datapath, port }) if at.datapath.kind == DatapathKind::Switch => {
                 match self.node_of_port((datapath, &port), packet, Symbol::EthDst) {
                     Some(node) if node != at.node => self.tunnel(at, &node, packet, trace),
-                    None if at.from_outside => trace.leaf(Event::Dropped(
-                        "a node routes only packets that its own ports send".to_owned(),
-                    )),
+                    None if at.from_outside => {
+                        trace.dropped("a node routes only packets that its own ports send")
+                    }
                     _ => self.egress(at, packet, trace),
                 }
             }
@@ -452,24 +440,19 @@ impl Run<'_> {
                 self.egress(at, packet, trace);
             }
             Some(Outlet::Localnet(_)) => {
-                let reason = format!("port {outport:?} is not on {}", at.node);
-                trace.leaf(Event::Dropped(reason));
+                trace.dropped(format!("port {outport:?} is not on {}", at.node));
             }
             Some(Outlet::Unbound) if self.network.has_localport(&outport, &at.node) => {
                 if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
                     let reason = "only other ports of its node reach a localport";
-                    return trace.leaf(Event::Dropped(reason.to_owned()));
+                    return trace.dropped(reason);
                 }
                 self.egress(at, packet, trace);
             }
             Some(Outlet::Unbound) => {
-                trace.leaf(Event::Dropped(format!(
-                    "port {outport:?} is not bound to a node"
-                )));
+                trace.dropped(format!("port {outport:?} is not bound to a node"));
             }
-            None => trace.leaf(Event::Dropped(format!(
-                "the datapath has no port {outport:?}"
-            ))),
+            None => trace.dropped(format!("the datapath has no port {outport:?}")),
         }
     }
 
@@ -477,7 +460,7 @@ impl Run<'_> {
         let outport = packet.port(PortSymbol::Outport).clone();
         if outport == *packet.port(PortSymbol::Inport) && packet.get(Symbol::FlagsLoopback) == 0 {
             let reason = format!("a packet may not leave by its ingress port {outport:?}");
-            trace.leaf(Event::Dropped(reason));
+            trace.dropped(reason);
             return;
         }
         if self.drops_as_closed(&at.node, &outport, trace) {
@@ -486,7 +469,7 @@ impl Run<'_> {
         let outlet = self.network.outlet(at.datapath, &outport);
         if matches!(outlet, Some(Outlet::Localnet(_))) && !self.may_leave_by_localnet(at, packet) {
             let reason = "only packets that ports of this node send may enter the physical network";
-            trace.leaf(Event::Dropped(reason.to_owned()));
+            trace.dropped(reason);
             return;
         }
         let is_joined = matches!(outlet, Some(Outlet::Joined { .. }));
@@ -561,9 +544,7 @@ impl Run<'_> {
         let ports = self.network.ports(at.datapath);
         let nodes = BTreeSet::from_iter(ports.iter().flat_map(|it| self.other_nodes(at, it)));
         if at.from_outside || nodes.is_empty() || !self.network.floods_to_others(at.datapath) {
-            trace.leaf(Event::Dropped(
-                "no other node can look up the MAC".to_owned(),
-            ));
+            trace.dropped("no other node can look up the MAC");
             return;
         }
         for node in nodes {
@@ -574,19 +555,8 @@ impl Run<'_> {
     /// Sends a packet through the tunnel to another node, with the datapath's key and the logical
     /// ports.
     fn tunnel(&mut self, at: &Place, node: &NodeName, packet: &Packet, trace: &mut Trace) {
-        if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
-            let reason = format!("a packet from outside may not enter the tunnel to {node}");
-            trace.leaf(Event::Dropped(reason));
+        let Some((at, branch)) = enter_tunnel(at, node, packet, trace) else {
             return;
-        }
-        let branch = trace.branch(Event::Tunnelled {
-            from: at.node.clone(),
-            to: node.clone(),
-        });
-        let at = Place {
-            node: node.clone(),
-            datapath: at.datapath,
-            from_outside: true,
         };
         let mut arrived = bare(packet);
         for symbol in PortSymbol::ALL {
@@ -609,22 +579,22 @@ impl Run<'_> {
             self.first_stage(at, Pipeline::Egress, &bare_on_node(packet), trace);
             return;
         }
-        // A packet from the tunnel may not enter it again, unless it has become a reply.
-        if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
-            let reason = format!("a packet from outside may not enter the tunnel to {node}");
-            trace.leaf(Event::Dropped(reason));
+        let Some((at, branch)) = enter_tunnel(at, node, packet, trace) else {
             return;
-        }
-        let branch = trace.branch(Event::Tunnelled {
-            from: at.node.clone(),
-            to: node.clone(),
-        });
-        let at = Place {
-            node: node.clone(),
-            datapath: at.datapath,
-            from_outside: true,
         };
         self.first_stage(&at, Pipeline::Egress, &bare(packet), branch);
+    }
+
+    /// Records that a packet leaves the logical network by a port of this node.
+    fn deliver(&mut self, at: &Place, port: Arc<str>, packet: &Packet, trace: &mut Trace) {
+        let (node, packet) = (at.node.clone(), bare(packet));
+        trace.leaf(Event::Delivered {
+            node: node.clone(),
+            port: port.clone(),
+        });
+        self.outcome
+            .deliveries
+            .insert(Delivery { node, port, packet });
     }
 
     /// Sends a packet out of the egress pipeline: to an interface, or into the datapath that the
@@ -637,26 +607,9 @@ impl Run<'_> {
         };
         match outlet {
             Some(Outlet::Localnet(nodes)) if nodes.contains(&at.node) => {
-                let node = at.node.clone();
-                trace.leaf(Event::Delivered {
-                    node: node.clone(),
-                    port: port.clone(),
-                });
-                let packet = bare(packet);
-                self.outcome
-                    .deliveries
-                    .insert(Delivery { node, port, packet });
+                self.deliver(at, port, packet, trace);
             }
-            Some(Outlet::Bound(node)) if node == at.node => {
-                trace.leaf(Event::Delivered {
-                    node: node.clone(),
-                    port: port.clone(),
-                });
-                let packet = bare(packet);
-                self.outcome
-                    .deliveries
-                    .insert(Delivery { node, port, packet });
-            }
+            Some(Outlet::Bound(node)) if node == at.node => self.deliver(at, port, packet, trace),
             Some(Outlet::Joined { datapath, port }) => {
                 let at = Place {
                     datapath,
@@ -667,11 +620,36 @@ impl Run<'_> {
                 self.enter(&at, &port, entering(packet), trace);
             }
             _ => {
-                let reason = format!("port {port:?} is not on {}", at.node);
-                trace.leaf(Event::Dropped(reason));
+                trace.dropped(format!("port {port:?} is not on {}", at.node));
             }
         }
     }
+}
+
+/// Records that a packet takes the tunnel to `node`. Returns its place there, and the branch for
+/// its further way. `None` if the packet is dropped.
+fn enter_tunnel<'a>(
+    at: &Place,
+    node: &NodeName,
+    packet: &Packet,
+    trace: &'a mut Trace,
+) -> Option<(Place, &'a mut Trace)> {
+    // A packet from the tunnel may not enter it again, unless it has become a reply.
+    if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
+        let reason = format!("a packet from outside may not enter the tunnel to {node}");
+        trace.dropped(reason);
+        return None;
+    }
+    let branch = trace.branch(Event::Tunnelled {
+        from: at.node.clone(),
+        to: node.clone(),
+    });
+    let at = Place {
+        node: node.clone(),
+        datapath: at.datapath,
+        from_outside: true,
+    };
+    Some((at, branch))
 }
 
 /// Returns a packet as it enters another pipeline on its node. It keeps the results of connection

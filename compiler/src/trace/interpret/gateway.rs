@@ -46,7 +46,7 @@ impl Run<'_> {
     /// Sends a packet of a split router to its holder, where it enters the router again.
     pub(super) fn redirect(&mut self, at: &Place, packet: &Packet, trace: &mut Trace) {
         let Some(node) = self.network.holder(at.datapath) else {
-            return trace.leaf(Event::Dropped("the router has no holder".to_owned()));
+            return trace.dropped("the router has no holder");
         };
         let (mut entering, trace) = match node == at.node {
             true => (entering(packet), trace),

@@ -7,7 +7,7 @@
 
 use weft_expr::{Packet, PortSymbol};
 
-use super::{Event, Outlet, Place, Run, Trace};
+use super::{Outlet, Place, Run, Trace};
 use crate::network::node::NodeName;
 use crate::output::logical_flow::DatapathRef;
 
@@ -57,9 +57,9 @@ impl Run<'_> {
     pub(super) fn drops_as_closed(&self, node: &NodeName, port: &str, trace: &mut Trace) -> bool {
         let is_closed = self.network.migration_target(port) == Some((node.clone(), true));
         if is_closed {
-            trace.leaf(Event::Dropped(format!(
+            trace.dropped(format!(
                 "port {port:?} is closed on {node} until its machine announces itself there"
-            )));
+            ));
         }
         is_closed
     }

@@ -88,6 +88,11 @@ impl Trace {
         self.events.push((event, Trace::default()));
     }
 
+    /// Adds the event that the packet is dropped.
+    pub(super) fn dropped(&mut self, reason: impl Into<String>) {
+        self.leaf(Event::Dropped(reason.into()));
+    }
+
     /// Adds an event, and returns the trace for the events that it causes.
     pub(super) fn branch(&mut self, event: Event) -> &mut Trace {
         let index = self.events.len();
