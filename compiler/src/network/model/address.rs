@@ -9,7 +9,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use ipnet::IpNet;
 use weft_expr::Mac;
 
 /// A parsed element of `addresses`.
@@ -170,10 +170,7 @@ pub(crate) fn parse_interface(text: &str) -> Option<IpNet> {
 pub(crate) fn parse_prefix(text: &str) -> Option<IpNet> {
     let host = || text.parse::<IpAddr>().ok().map(IpNet::from);
     let network = text.parse::<IpNet>().ok().or_else(host)?;
-    Some(match network {
-        IpNet::V4(network) => IpNet::V4(Ipv4Net::trunc(&network)),
-        IpNet::V6(network) => IpNet::V6(Ipv6Net::trunc(&network)),
-    })
+    Some(network.trunc())
 }
 
 #[cfg(test)]

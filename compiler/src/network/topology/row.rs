@@ -144,11 +144,11 @@ impl Listed {
                 Emission::Contribution(Contribution::Port(switch, port)),
             ],
             Listed::DnsClient(_, port) => {
-                vec![Emission::demand(cell::PlacedUnit(Unit::DnsQueries(port)))]
+                vec![demand_flows(Unit::DnsQueries(port))]
             }
             Listed::TaggedPort(switch, port) => {
                 let units = [Unit::TaggedSwitch(switch), Unit::TaggedPort(port)];
-                Vec::from(units.map(|unit| Emission::demand(cell::PlacedUnit(unit))))
+                Vec::from(units.map(demand_flows))
             }
             Listed::RouterPort(router, port) => vec![
                 Emission::member(cell::RoutersOf(port), router),
@@ -182,33 +182,38 @@ impl Listed {
             Listed::Qos(switch, rule) => vec![
                 Emission::member(cell::SwitchesOfQos(rule), switch),
                 Emission::demand(cell::QosRule(rule)),
-                Emission::demand(cell::PlacedUnit(Unit::Qos(rule))),
+                demand_flows(Unit::Qos(rule)),
             ],
             Listed::ForwardingGroup(switch, group) => vec![
                 Emission::member(cell::SwitchesOfForwarding(group), switch),
                 Emission::member(cell::Obstacles(switch), cell::Obstacle::Rule),
                 Emission::demand(cell::ForwardingClaims(group)),
-                Emission::demand(cell::PlacedUnit(Unit::ForwardingGroup(group))),
+                demand_flows(Unit::ForwardingGroup(group)),
             ],
             Listed::Address(set, address) => {
                 let set = AddressSet::Named(set);
                 let part = AddressSet::part(address);
                 vec![
                     Emission::member(cell::AddressesIn(set, part), address),
-                    Emission::demand(cell::PlacedUnit(Unit::AddressSet(set, part))),
+                    demand_flows(Unit::AddressSet(set, part)),
                 ]
             }
             Listed::Nat(router, nat) => vec![Emission::member(cell::RoutersOfNat(nat), router)],
             Listed::Policy(router, policy) => vec![
                 Emission::member(cell::RoutersOfPolicy(policy), router),
                 Emission::demand(cell::RouterPolicy(policy)),
-                Emission::demand(cell::PlacedUnit(Unit::RouterPolicy(policy))),
+                demand_flows(Unit::RouterPolicy(policy)),
             ],
             Listed::Route(router, route) => {
                 vec![Emission::member(cell::RoutersOfRoute(route), router)]
             }
         }
     }
+}
+
+/// Returns the emission that makes the engine compile a unit and place its flows.
+fn demand_flows(unit: Unit) -> Emission {
+    Emission::demand(cell::PlacedUnit(unit))
 }
 
 /// Returns the entries of all lists in a row.
@@ -288,22 +293,20 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         Value::SwitchRow(row) => {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
             if !row.dns_records.is_empty() {
-                all.push(Emission::demand(cell::PlacedUnit(Unit::DnsRecords(
-                    row.uuid,
-                ))));
+                all.push(demand_flows(Unit::DnsRecords(row.uuid)));
             }
             if let Some(set) = set_of_row(row) {
                 all.push(Emission::demand(cell::BalancerSet(set)));
                 all.push(Emission::demand(cell::BalancedNodes(row.uuid)));
                 let units = [Unit::BalancerSet(set), Unit::BalancedSwitch(row.uuid)];
-                all.extend(units.map(|unit| Emission::demand(cell::PlacedUnit(unit))));
+                all.extend(units.map(demand_flows));
             }
             all
         }
         Value::BalancerRow(row) => {
             let mut all = vec![
                 Emission::demand(cell::Balancer(row.uuid)),
-                Emission::demand(cell::PlacedUnit(Unit::Balancer(row.uuid))),
+                demand_flows(Unit::Balancer(row.uuid)),
             ];
             if row.options.contains_key(SERVICE_NETWORKS) {
                 all.push(Emission::member(cell::NetworkRows, row.uuid));
@@ -320,8 +323,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             let translates = (!row.nat.is_empty() || is_balanced) && chassis(row).is_some();
             all.extend(translates.then_some(Emission::Contribution(Contribution::Zone(row.uuid))));
             all.extend(is_balanced.then_some(Emission::Contribution(Contribution::Set(row.uuid))));
-            let unit = cell::PlacedUnit(Unit::BalancedRouter(row.uuid));
-            all.extend(is_balanced.then_some(Emission::demand(unit)));
+            all.extend(is_balanced.then(|| demand_flows(Unit::BalancedRouter(row.uuid))));
             all
         }
         Value::SwitchPortRow(row) => {
@@ -338,27 +340,27 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 // The port of a pod has no flows until it is bound, and then `Place` demands them.
                 // Other ports have ARP and ND replies even while they are unbound.
                 if !row.external_ids.contains_key(keys::OWNER) {
-                    all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
+                    all.push(demand_flows(Unit::Port(row.uuid)));
                 }
             }
             let may_ask = ["", "external"].contains(&row.kind.as_str());
             let has_dhcp = row.dhcpv4_options.or(row.dhcpv6_options).is_some();
             if may_ask && has_dhcp {
-                all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
+                all.push(demand_flows(Unit::Dhcp(row.uuid)));
             }
             if row.kind == "external" && (has_dhcp || row.ha_chassis_group.is_some()) {
                 all.push(Emission::demand(cell::ExternalNodes(row.uuid)));
             }
             if !row.mirror_rules.is_empty() {
                 all.push(Emission::demand(cell::MirrorsOf(row.uuid)));
-                all.push(Emission::demand(cell::PlacedUnit(Unit::Mirrored(row.uuid))));
+                all.push(demand_flows(Unit::Mirrored(row.uuid)));
             }
             if row
                 .options
                 .contains_key(crate::network::model::QOS_MAX_RATE)
             {
                 all.push(Emission::Contribution(Contribution::Rule(row.uuid)));
-                all.push(Emission::demand(cell::PlacedUnit(Unit::PortRate(row.uuid))));
+                all.push(demand_flows(Unit::PortRate(row.uuid)));
             }
             if row.external_ids.contains_key(keys::IDENTITY) {
                 all.push(Emission::demand(cell::Identified(row.uuid)));
@@ -366,7 +368,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             match row.kind.as_str() {
                 "localnet" => all.extend([
                     Emission::demand(cell::Plugs(row.uuid)),
-                    Emission::demand(cell::PlacedUnit(Unit::Localnet(row.uuid))),
+                    demand_flows(Unit::Localnet(row.uuid)),
                 ]),
                 "localport" => all.push(Emission::demand(cell::Localport(row.uuid))),
                 kind if switch_port::is_unserved(kind) => {
@@ -398,7 +400,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 ),
                 Emission::demand(cell::ParsedRouterPort(row.uuid)),
                 Emission::demand(cell::Connected(row.uuid)),
-                Emission::demand(cell::PlacedUnit(Unit::RouterPort(row.uuid))),
+                demand_flows(Unit::RouterPort(row.uuid)),
             ];
             if !row.ipv6_ra_configs.is_empty() {
                 all.push(Emission::demand(cell::Advertisement(row.uuid)));
@@ -413,15 +415,13 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             for network in router_port::addresses(row).networks {
                 let network = network.trunc();
                 all.push(Emission::demand(cell::SubnetPlacement(row.uuid, network)));
-                all.push(Emission::demand(cell::PlacedUnit(Unit::Gateway(
-                    row.uuid, network,
-                ))));
+                all.push(demand_flows(Unit::Gateway(row.uuid, network)));
             }
             all
         }
         Value::NatRow(row) => vec![
             Emission::demand(cell::Nat(row.uuid)),
-            Emission::demand(cell::PlacedUnit(Unit::Nat(row.uuid))),
+            demand_flows(Unit::Nat(row.uuid)),
         ],
         Value::AddressSetRow(row) => {
             let key = cell::AddressSetsNamed(Arc::from(row.name.as_str()));
@@ -445,13 +445,13 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             let port = cell::MacBindingsOf(Arc::from(row.logical_port.as_str()));
             vec![
                 Emission::member(port, row.uuid),
-                Emission::demand(cell::PlacedUnit(Unit::MacBinding(row.uuid))),
+                demand_flows(Unit::MacBinding(row.uuid)),
             ]
         }
         Value::RouteRow(row) => vec![
             Emission::demand(cell::Route(row.uuid)),
             Emission::demand(cell::StaticPrefix(row.uuid)),
-            Emission::demand(cell::PlacedUnit(Unit::Route(row.uuid))),
+            demand_flows(Unit::Route(row.uuid)),
         ],
         Value::HaChassisGroupRow(row) if addresses_in(&row.external_ids).is_some() => vec![
             Emission::demand(cell::ParsedHolderGroup(row.uuid)),

@@ -20,7 +20,7 @@
 
 mod shared;
 
-use weft_expr::{Action, Constant, Expr, Mac, Part, Symbol, inport};
+use weft_expr::{Action, Constant, Expr, Part, Symbol, inport};
 
 use super::draft::{Draft, NewFlow, Target};
 use crate::network::model::Derived;
@@ -42,10 +42,10 @@ pub(super) fn own(draft: &mut Draft, datapath: Datapath, port: &str, of: &Derive
     // One entry serves three questions: the MAC alone, the IPv4 address, and the link-local
     // address. Its mask excludes the kinds of address that the port does not have.
     let is_any = with(IS_IPV6 | refused(of));
-    add(masked(MAC_BITS | is_any, bits(of.mac)) & KEY.is(of.key));
+    add(masked(MAC_BITS | is_any, of.mac.to_bits()) & KEY.is(of.key));
     for address in &of.ipv6 {
         let is_ipv6 = with(IS_IPV6);
-        add(masked(MAC_BITS | is_ipv6, bits(of.mac) | is_ipv6) & ADDRESS.is(*address));
+        add(masked(MAC_BITS | is_ipv6, of.mac.to_bits() | is_ipv6) & ADDRESS.is(*address));
     }
 }
 
@@ -121,10 +121,6 @@ fn masked(mask: u64, value: u64) -> Expr {
 /// Shifts a question to its place in `xreg4`, above the MAC.
 fn with(question: u16) -> u64 {
     u64::from(question) << 48
-}
-
-fn bits(mac: Mac) -> u64 {
-    mac.to_bits()
 }
 
 /// The register with the address to look up. An IPv6 address fills it. For all other kinds, only
