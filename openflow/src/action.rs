@@ -359,10 +359,10 @@ impl Action {
                 }
             }
             Action::ResubmitFrom {
-                in_port: 0xfff8,
+                in_port,
                 table,
-                original_direction: false,
-            } if table != 255 => Action::Resubmit { table },
+                original_direction,
+            } => wire::resubmit(in_port, table, original_direction),
             Action::Note(mut bytes) => {
                 let padded = bytes
                     .len()

@@ -92,13 +92,7 @@ impl BundleControl {
             5 => BundleStep::CommitReply,
             6 => BundleStep::DiscardRequest,
             7 => BundleStep::DiscardReply,
-            step => {
-                return Err(DecodeError::Value {
-                    what: "bundle control type",
-                    value: u64::from(step),
-                    rule: "0 to 7",
-                });
-            }
+            step => return Err(DecodeError::value("bundle control type", step, "0 to 7")),
         };
         let control = BundleControl {
             id,
@@ -119,11 +113,11 @@ impl BundleAdd {
         if inner.len() <= INNER_MAX {
             return Ok(());
         }
-        Err(EncodeError::TooLong {
-            what: "bundled message",
-            length: inner.len(),
-            limit: INNER_MAX,
-        })
+        Err(EncodeError::too_long(
+            "bundled message",
+            inner.len(),
+            INNER_MAX,
+        ))
     }
 
     /// Encodes an OFPT_BUNDLE_ADD_MESSAGE of an atomic, ordered bundle around the encoded message
@@ -151,11 +145,11 @@ impl BundleAdd {
         let body = reader.take(usize::from(header.length))?;
         if header.xid != xid {
             let rule = "the transaction ID of the enclosing message";
-            return Err(DecodeError::Value {
-                what: "bundled transaction ID",
-                value: u64::from(header.xid),
+            return Err(DecodeError::value(
+                "bundled transaction ID",
+                header.xid,
                 rule,
-            });
+            ));
         }
         // Properties may follow, but OpenFlow 1.5 defines none.
         reader.end_padding()?;
@@ -196,10 +190,8 @@ fn put(
     let whole = Header::decode(&mut Reader::new("bundled message", inner)).ok();
     let whole = whole.filter(|header| usize::from(header.length) == inner.len());
     let (Some(_), Some(start), Some(body)) = (whole, inner.get(..4), inner.get(8..)) else {
-        return Err(EncodeError::Misplaced {
-            what: "an incomplete message",
-            rule: "a bundle contains only complete messages",
-        });
+        let rule = "a bundle contains only complete messages";
+        return Err(EncodeError::misplaced("an incomplete message", rule));
     };
     writer.u32(id);
     writer.zeros(2);

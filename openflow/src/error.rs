@@ -132,6 +132,31 @@ pub struct TextError {
     pub found: String,
 }
 
+impl DecodeError {
+    pub(crate) fn value(what: &'static str, value: impl Into<u64>, rule: &'static str) -> Self {
+        let value = value.into();
+        DecodeError::Value { what, value, rule }
+    }
+
+    pub(crate) fn length(what: &'static str, length: usize, rule: &'static str) -> Self {
+        DecodeError::Length { what, length, rule }
+    }
+}
+
+impl EncodeError {
+    pub(crate) fn too_long(what: &'static str, length: usize, limit: usize) -> Self {
+        EncodeError::TooLong {
+            what,
+            length,
+            limit,
+        }
+    }
+
+    pub(crate) fn misplaced(what: &'static str, rule: &'static str) -> Self {
+        EncodeError::Misplaced { what, rule }
+    }
+}
+
 impl TextError {
     pub(crate) fn new(message: impl Into<String>, column: usize, found: &str) -> TextError {
         TextError {

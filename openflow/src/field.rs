@@ -355,10 +355,7 @@ impl Field {
     /// Returns the mask of an exact match: all bits of the field.
     #[must_use]
     pub const fn all_ones(self) -> u128 {
-        match 128_u32.saturating_sub(self.spec().bits as u32) {
-            unused @ 0..=127 => u128::MAX >> unused,
-            _ => 0,
-        }
+        low_bits(self.spec().bits as u32)
     }
 
     /// Returns the mask in its normal form.
@@ -459,6 +456,14 @@ impl Field {
             1 => self.spec().header_name.to_owned(),
             _ => format!("{}{}", self.spec().header_name, self.index()),
         }
+    }
+}
+
+/// Returns a mask of the lowest `count` bits.
+pub(crate) const fn low_bits(count: u32) -> u128 {
+    match 128_u32.saturating_sub(count) {
+        unused @ 0..=127 => u128::MAX >> unused,
+        _ => 0,
     }
 }
 

@@ -133,14 +133,7 @@ impl FlowMod {
             2 => FlowCommand::ModifyStrict,
             3 => FlowCommand::Delete,
             4 => FlowCommand::DeleteStrict,
-            command => {
-                let value = u64::from(command);
-                return Err(DecodeError::Value {
-                    what: "flow mod command",
-                    value,
-                    rule: "0 to 4",
-                });
-            }
+            command => return Err(DecodeError::value("flow mod command", command, "0 to 4")),
         };
         let (idle_timeout, hard_timeout, priority) = (reader.u16()?, reader.u16()?, reader.u16()?);
         let (buffer_id, out_port, out_group) =

@@ -10,7 +10,7 @@ use crate::field::Field;
 use crate::group_mod::{GroupCommand, GroupMod};
 use crate::matches::{FieldHeader, MatchField, encode_field};
 use crate::port::PortNo;
-use crate::property::{PROPERTIES_MAX, decode_property, encode_property};
+use crate::property::{PROPERTIES_MAX, decode_property, encode_bytes, encode_property};
 use crate::wire::{Reader, Writer};
 
 /// Maximum number of buckets in one group. A message has no room for more, even if they are empty.
@@ -100,6 +100,16 @@ impl Bucket {
 }
 
 impl Group {
+    /// Creates a group without buckets and without a selection.
+    pub(crate) fn empty(id: u32, kind: GroupType) -> Group {
+        Group {
+            id,
+            kind,
+            buckets: Vec::new(),
+            selection: None,
+        }
+    }
+
     /// Returns the group as Open vSwitch returns it in a dump.
     #[must_use]
     pub fn canonical(mut self) -> Group {
@@ -153,11 +163,7 @@ impl GroupType {
             1 => Ok(GroupType::Select),
             2 => Ok(GroupType::Indirect),
             3 => Ok(GroupType::FastFailover),
-            _ => Err(DecodeError::Value {
-                what: "group type",
-                value: u64::from(value),
-                rule: "0 to 3",
-            }),
+            _ => Err(DecodeError::value("group type", value, "0 to 3")),
         }
     }
 }
@@ -189,36 +195,23 @@ fn encode_bucket(writer: &mut Writer, bucket: &Bucket, kind: GroupType) -> Resul
     encode_actions(writer, &bucket.actions, 0)?;
     writer.patch("bucket actions", start.saturating_add(2), actions)?;
     if kind == GroupType::Select || bucket.weight != 1 {
-        encode_bucket_property(
-            writer,
-            BUCKET_WEIGHT,
-            &[&bucket.weight.to_be_bytes()[..], &[0, 0]].concat(),
-        );
+        let [high, low] = bucket.weight.to_be_bytes();
+        encode_bytes(writer, BUCKET_WEIGHT, &[high, low, 0, 0])?;
     }
     if let Some(port) = bucket.watch_port {
-        encode_bucket_property(writer, BUCKET_WATCH_PORT, &port.0.to_be_bytes());
+        encode_bytes(writer, BUCKET_WATCH_PORT, &port.0.to_be_bytes())?;
     }
     if let Some(group) = bucket.watch_group {
-        encode_bucket_property(writer, BUCKET_WATCH_GROUP, &group.to_be_bytes());
+        encode_bytes(writer, BUCKET_WATCH_GROUP, &group.to_be_bytes())?;
     }
     writer.patch("bucket", start, start)
-}
-
-fn encode_bucket_property(writer: &mut Writer, kind: u16, body: &[u8]) {
-    writer.u16(kind);
-    writer.u16(8);
-    writer.slice(body);
 }
 
 fn encode_selection(writer: &mut Writer, selection: &Selection) -> Result<(), EncodeError> {
     let method = selection.method.as_bytes();
     if method.len() >= METHOD_LENGTH || !method.iter().all(u8::is_ascii_graphic) {
-        let (what, length) = ("selection method", method.len());
-        return Err(EncodeError::TooLong {
-            what,
-            length,
-            limit: METHOD_LENGTH.saturating_sub(1),
-        });
+        let (what, limit) = ("selection method", METHOD_LENGTH.saturating_sub(1));
+        return Err(EncodeError::too_long(what, method.len(), limit));
     }
     encode_property(writer, EXPERIMENTER, |writer| {
         writer.u32(NETRONOME);
@@ -255,12 +248,7 @@ pub(crate) fn encode_group_desc(writer: &mut Writer, group: &Group) -> Result<()
 /// Decodes an entry of a group description reply.
 pub(crate) fn decode_group_desc(reader: &mut Reader<'_>) -> Result<Group, DecodeError> {
     let length = usize::from(reader.u16()?);
-    let bad = DecodeError::Length {
-        what: "group description",
-        length,
-        rule: "at least 16",
-    };
-    let mut reader = reader.part("group description", length.checked_sub(2).ok_or(bad)?)?;
+    let mut reader = reader.rest_of("group description", length, 2, "at least 16")?;
     let kind = GroupType::decode(reader.u8()?)?;
     reader.skip(1)?;
     let (id, length) = (reader.u32()?, usize::from(reader.u16()?));
@@ -292,11 +280,7 @@ fn decode_bucket_property(reader: &mut Reader<'_>, bucket: &mut Bucket) -> Resul
     let (kind, length) = (reader.u16()?, reader.u16()?);
     if length != 8 {
         let length = usize::from(length);
-        return Err(DecodeError::Length {
-            what: "bucket property",
-            length,
-            rule: "8",
-        });
+        return Err(DecodeError::length("bucket property", length, "8"));
     }
     match kind {
         BUCKET_WEIGHT => {
@@ -311,11 +295,7 @@ fn decode_bucket_property(reader: &mut Reader<'_>, bucket: &mut Bucket) -> Resul
             bucket.watch_group = Some(reader.u32()?).filter(|group| *group != u32::MAX);
             Ok(())
         }
-        _ => Err(DecodeError::Value {
-            what: "bucket property",
-            value: u64::from(kind),
-            rule: "0 to 2",
-        }),
+        _ => Err(DecodeError::value("bucket property", kind, "0 to 2")),
     }
 }
 
@@ -325,16 +305,10 @@ pub(crate) fn decode_properties(mut reader: Reader<'_>) -> Result<Option<Selecti
     reader.entries(PROPERTIES_MAX, |reader| {
         let (kind, mut part) = decode_property(reader)?;
         let vendor = part.u32()?;
-        let (known, rule) = (
-            kind == EXPERIMENTER && vendor == NETRONOME,
-            "Netronome's selection method",
-        );
+        let known = kind == EXPERIMENTER && vendor == NETRONOME;
+        let rule = "Netronome's selection method";
         if !known || part.u32()? != NTR_SELECTION_METHOD {
-            return Err(DecodeError::Value {
-                what: "group property",
-                value: u64::from(vendor),
-                rule,
-            });
+            return Err(DecodeError::value("group property", vendor, rule));
         }
         selection = decode_selection(part)?;
         Ok(())
@@ -347,11 +321,7 @@ fn decode_selection(mut reader: Reader<'_>) -> Result<Option<Selection>, DecodeE
     let name = reader.take(METHOD_LENGTH)?;
     let name = name.split(|byte| *byte == 0).next().unwrap_or_default();
     let rule = "a name of up to 15 ASCII characters";
-    let bad = DecodeError::Value {
-        what: "selection method",
-        value: 0,
-        rule,
-    };
+    let bad = DecodeError::value("selection method", 0_u8, rule);
     let is_name = name.len() < METHOD_LENGTH && name.iter().all(u8::is_ascii_graphic);
     let method = String::from_utf8(name.to_vec())
         .ok()

@@ -61,7 +61,7 @@ impl GroupMod {
     /// Creates the command that deletes a group. [`ALL_GROUPS`] selects all.
     #[must_use]
     pub fn delete(id: u32) -> GroupMod {
-        GroupMod::new(GroupCommand::Delete, empty(id, GroupType::All))
+        GroupMod::new(GroupCommand::Delete, Group::empty(id, GroupType::All))
     }
 
     /// Creates the command that inserts buckets into a group of type `kind`.
@@ -71,7 +71,7 @@ impl GroupMod {
     pub fn insert_buckets(id: u32, kind: GroupType, after: u32, buckets: Vec<Bucket>) -> GroupMod {
         let group = Group {
             buckets,
-            ..empty(id, kind)
+            ..Group::empty(id, kind)
         };
         GroupMod {
             command: GroupCommand::InsertBucket,
@@ -85,7 +85,7 @@ impl GroupMod {
     pub fn remove_bucket(id: u32, kind: GroupType, bucket: u32) -> GroupMod {
         GroupMod {
             command: GroupCommand::RemoveBucket,
-            group: empty(id, kind),
+            group: Group::empty(id, kind),
             command_bucket_id: bucket,
         }
     }
@@ -118,12 +118,8 @@ impl GroupMod {
             5 => GroupCommand::RemoveBucket,
             0x8000 => GroupCommand::AddOrModify,
             command => {
-                let value = u64::from(command);
-                return Err(DecodeError::Value {
-                    what: "group mod command",
-                    value,
-                    rule: "0 to 3, 5 or 0x8000",
-                });
+                let rule = "0 to 3, 5 or 0x8000";
+                return Err(DecodeError::value("group mod command", command, rule));
             }
         };
         let kind = GroupType::decode(reader.u8()?)?;
@@ -143,14 +139,5 @@ impl GroupMod {
             },
             command_bucket_id,
         })
-    }
-}
-
-fn empty(id: u32, kind: GroupType) -> Group {
-    Group {
-        id,
-        kind,
-        buckets: Vec::new(),
-        selection: None,
     }
 }

@@ -35,11 +35,7 @@ impl Header {
         };
         match usize::from(header.length) {
             HEADER_LENGTH.. => Ok(header),
-            length => Err(DecodeError::Length {
-                what: "message",
-                length,
-                rule: "at least 8",
-            }),
+            length => Err(DecodeError::length("message", length, "at least 8")),
         }
     }
 }

@@ -73,13 +73,7 @@ impl MeterMod {
             0 => MeterCommand::Add,
             1 => MeterCommand::Modify,
             2 => MeterCommand::Delete,
-            command => {
-                return Err(DecodeError::Value {
-                    what: "meter mod command",
-                    value: u64::from(command),
-                    rule: "0 to 2",
-                });
-            }
+            command => return Err(DecodeError::value("meter mod command", command, "0 to 2")),
         };
         Ok(MeterMod {
             command,
@@ -100,12 +94,7 @@ impl Meter {
     /// Decodes an entry of a meter configuration reply.
     pub(crate) fn decode_entry(reader: &mut Reader<'_>) -> Result<Meter, DecodeError> {
         let length = usize::from(reader.u16()?);
-        let bad = DecodeError::Length {
-            what: "meter",
-            length,
-            rule: "at least 8",
-        };
-        decode_body(reader.part("meter", length.checked_sub(2).ok_or(bad)?)?)
+        decode_body(reader.rest_of("meter", length, 2, "at least 8")?)
     }
 }
 
@@ -132,11 +121,7 @@ fn decode_body(mut reader: Reader<'_>) -> Result<Meter, DecodeError> {
     let bands = reader.entries(BANDS_MAX, |reader| {
         let (kind, length) = (reader.u16()?, usize::from(reader.u16()?));
         if length != 16 {
-            return Err(DecodeError::Length {
-                what: "meter band",
-                length,
-                rule: "16",
-            });
+            return Err(DecodeError::length("meter band", length, "16"));
         }
         let (rate, burst, precedence) = (reader.u32()?, reader.u32()?, reader.u8()?);
         reader.skip(3)?;
@@ -145,11 +130,7 @@ fn decode_body(mut reader: Reader<'_>) -> Result<Meter, DecodeError> {
             BAND_DSCP_REMARK => Some(precedence),
             _ => {
                 let rule = "1 (drop) or 2 (DSCP remark)";
-                return Err(DecodeError::Value {
-                    what: "meter band",
-                    value: u64::from(kind),
-                    rule,
-                });
+                return Err(DecodeError::value("meter band", kind, rule));
             }
         };
         Ok(MeterBand {

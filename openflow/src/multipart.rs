@@ -285,7 +285,7 @@ impl MultipartReply {
 }
 
 fn join(mut so_far: MultipartReply, part: MultipartReply) -> Result<MultipartReply, DecodeError> {
-    let value = u64::from(part.kind());
+    let part_kind = part.kind();
     match (&mut so_far, part) {
         (MultipartReply::Flows(all), MultipartReply::Flows(part)) => all.extend(part),
         (MultipartReply::Groups(all), MultipartReply::Groups(part)) => all.extend(part),
@@ -306,11 +306,7 @@ fn join(mut so_far: MultipartReply, part: MultipartReply) -> Result<MultipartRep
         }
         _ => {
             let rule = "the type of the earlier parts";
-            return Err(DecodeError::Value {
-                what: "multipart type",
-                value,
-                rule,
-            });
+            return Err(DecodeError::value("multipart type", part_kind, rule));
         }
     }
     Ok(so_far)

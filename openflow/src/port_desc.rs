@@ -54,11 +54,7 @@ impl PortDesc {
         let name = &self.name;
         if name.len() >= NAME_LENGTH || name.contains(&0) {
             let limit = NAME_LENGTH.saturating_sub(1);
-            return Err(EncodeError::TooLong {
-                what: "port name",
-                length: name.len(),
-                limit,
-            });
+            return Err(EncodeError::too_long("port name", name.len(), limit));
         }
         let start = writer.len();
         writer.u32(self.port.0);
@@ -86,18 +82,10 @@ impl PortDesc {
         let rule = "up to 15 bytes, followed only by zeros";
         let (name, rest) = name.split_at_checked(end).unwrap_or((name, &[]));
         if rest.is_empty() || rest.iter().any(|byte| *byte != 0) {
-            return Err(DecodeError::Value {
-                what: "port name",
-                value: 0,
-                rule,
-            });
+            return Err(DecodeError::value("port name", 0_u8, rule));
         }
         let (config, state) = (reader.u32()?, reader.u32()?);
-        let bad = DecodeError::Length {
-            what: "port",
-            length,
-            rule: "at least 40",
-        };
+        let bad = DecodeError::length("port", length, "at least 40");
         let properties = reader.take(length.checked_sub(FIXED_LENGTH).ok_or(bad)?)?;
         let (name, properties) = (
             Bytes::copy_from_slice(name),
@@ -126,13 +114,7 @@ impl PortStatus {
             0 => PortReason::Add,
             1 => PortReason::Delete,
             2 => PortReason::Modify,
-            reason => {
-                return Err(DecodeError::Value {
-                    what: "port status reason",
-                    value: u64::from(reason),
-                    rule: "0 to 2",
-                });
-            }
+            reason => return Err(DecodeError::value("port status reason", reason, "0 to 2")),
         };
         reader.skip(7)?;
         let port = PortDesc::decode(&mut reader)?;

@@ -13,12 +13,7 @@ pub(crate) fn decode_property<'a>(
 ) -> Result<(u16, Reader<'a>), DecodeError> {
     let what = reader.what();
     let (kind, length) = (reader.u16()?, usize::from(reader.u16()?));
-    let bad = DecodeError::Length {
-        what,
-        length,
-        rule: "at least 4 for a property",
-    };
-    let body = reader.part(what, length.checked_sub(4).ok_or(bad)?)?;
+    let body = reader.rest_of(what, length, 4, "at least 4 for a property")?;
     let padding = length.next_multiple_of(8).saturating_sub(length);
     reader.skip(padding)?;
     Ok((kind, body))
@@ -46,9 +41,5 @@ pub(crate) fn encode_bytes(writer: &mut Writer, kind: u16, body: &[u8]) -> Resul
 
 /// Returns the error for a property that this crate does not support.
 pub(crate) fn unknown_property(what: &'static str, kind: u16) -> DecodeError {
-    DecodeError::Value {
-        what,
-        value: u64::from(kind),
-        rule: "a supported property",
-    }
+    DecodeError::value(what, kind, "a supported property")
 }

@@ -88,11 +88,7 @@ impl ControllerRole {
             1 => Ok(ControllerRole::Equal),
             2 => Ok(ControllerRole::Master),
             3 => Ok(ControllerRole::Slave),
-            role => Err(DecodeError::Value {
-                what: "role",
-                value: u64::from(role),
-                rule: "0 to 3",
-            }),
+            role => Err(DecodeError::value("role", role, "0 to 3")),
         }
     }
 }

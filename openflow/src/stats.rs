@@ -57,12 +57,7 @@ impl FlowStats {
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<FlowStats, DecodeError> {
         reader.skip(2)?;
         let length = usize::from(reader.u16()?);
-        let bad = DecodeError::Length {
-            what: "flow statistics",
-            length,
-            rule: "at least 4",
-        };
-        let mut part = reader.part("flow statistics", length.checked_sub(4).ok_or(bad)?)?;
+        let mut part = reader.rest_of("flow statistics", length, 4, "at least 4")?;
         reader.skip(length.next_multiple_of(8).saturating_sub(length))?;
         let mut stats = FlowStats::default();
         part.entries(FIELDS_MAX, |reader| {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::field::Field;
+use crate::field::{Field, low_bits};
 
 /// A part of a field: `bits` bits from bit `offset` on. Bit 0 is the least significant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,11 +29,7 @@ impl Subfield {
     /// Creates a subfield that contains the whole field.
     #[must_use]
     pub const fn whole(field: Field) -> Subfield {
-        Subfield {
-            field,
-            offset: 0,
-            bits: field.width_bits(),
-        }
+        Subfield::new(field, 0, field.width_bits())
     }
 
     /// Returns whether all bits are within the field. Geneve options have at most 124 bytes, as in
@@ -54,9 +50,7 @@ impl Subfield {
     /// Returns the mask of these bits within the field.
     #[must_use]
     pub fn mask(self) -> u128 {
-        let ones = u128::MAX
-            .checked_shr(128_u32.saturating_sub(u32::from(self.bits)))
-            .unwrap_or(0);
+        let ones = low_bits(self.bits.into());
         ones.checked_shl(u32::from(self.offset)).unwrap_or(0)
     }
 }

@@ -41,6 +41,12 @@ impl<'a> Piece<'a> {
         Some((self.part(head), self.part(tail)))
     }
 
+    /// Like [`Piece::split_once`]. Without the separator, the first part is the whole piece.
+    pub(crate) fn split_optional(self, separator: &str) -> (Piece<'a>, Option<Piece<'a>>) {
+        let parts = self.split_once(separator);
+        parts.map_or((self, None), |(head, tail)| (head, Some(tail)))
+    }
+
     pub(crate) fn rsplit_once(self, separator: &str) -> Option<(Piece<'a>, Piece<'a>)> {
         let (head, tail) = self.text.rsplit_once(separator)?;
         Some((self.part(head), self.part(tail)))

@@ -66,13 +66,7 @@ impl TlvTableMod {
             0 => TlvCommand::Add,
             1 => TlvCommand::Delete,
             2 => TlvCommand::Clear,
-            command => {
-                return Err(DecodeError::Value {
-                    what: "TLV table command",
-                    value: u64::from(command),
-                    rule: "0 to 2",
-                });
-            }
+            command => return Err(DecodeError::value("TLV table command", command, "0 to 2")),
         };
         reader.skip(6)?;
         Ok(TlvTableMod {

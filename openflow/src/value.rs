@@ -1,10 +1,9 @@
 //! Text of field values, as `ovs-ofctl` prints it: addresses, flags, numbers, masks.
 
-use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::error::TextError;
-use crate::field::{Field, Format};
+use crate::field::{Field, Format, low_bits};
 use crate::port::PortNo;
 use crate::text::Piece;
 
@@ -29,13 +28,6 @@ const FRAGMENTS: [(&str, u128, u128); 5] = [
 pub(crate) fn set_field_text(field: Field, value: u128, mask: u128) -> String {
     let spec = field.spec();
     let is_exact = mask == field.all_ones();
-    let hex = |number: u128| {
-        if number == 0 {
-            "0".to_owned()
-        } else {
-            format!("{number:#x}")
-        }
-    };
     match spec.format {
         Format::Decimal | Format::Port | Format::Port32 if !is_exact => {
             format!("{value}/{mask:#x}")
@@ -76,18 +68,17 @@ pub(crate) fn special_text(format: Format, value: u128, mask: u128, is_exact: bo
     }
 }
 
+/// Formats a number with `0x`, and zero as `0`.
+pub(crate) fn hex(number: u128) -> String {
+    match number {
+        0 => "0".to_owned(),
+        _ => format!("{number:#x}"),
+    }
+}
+
 /// Formats flags: `syn|ack` for an exact match, else `+syn-ack`.
 fn flags(names: &[&str], value: u128, mask: u128, is_exact: bool) -> String {
-    let bits = || {
-        names.iter().enumerate().map(|(bit, name)| {
-            (
-                1_u128
-                    .checked_shl(u32::try_from(bit).unwrap_or(0))
-                    .unwrap_or(0),
-                name,
-            )
-        })
-    };
+    let bits = || (0..128_u32).map(|bit| 1_u128 << bit).zip(names);
     if is_exact {
         let set: Vec<&str> = bits()
             .filter(|(bit, _)| value & bit != 0)
@@ -108,12 +99,8 @@ fn flags(names: &[&str], value: u128, mask: u128, is_exact: bool) -> String {
 }
 
 fn ethernet(value: u128) -> String {
-    let mut text = String::new();
-    for shift in (0..6_u32).rev() {
-        let byte = value.checked_shr(shift.saturating_mul(8)).unwrap_or(0) & 0xff;
-        let _ = write!(text, "{byte:02x}{}", if shift == 0 { "" } else { ":" });
-    }
-    text
+    let [.., a, b, c, d, e, f] = value.to_be_bytes();
+    format!("{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{f:02x}")
 }
 
 fn ipv4(value: u128) -> String {
@@ -132,9 +119,7 @@ fn suffix(mask: u128, bits: u32, text: impl Fn(u128) -> String) -> String {
 }
 
 fn prefix_mask(bits: u32, ones: u32) -> u128 {
-    let all = u128::MAX
-        .checked_shr(128_u32.saturating_sub(bits))
-        .unwrap_or(0);
+    let all = low_bits(bits);
     all & !all.checked_shr(ones).unwrap_or(0)
 }
 
@@ -155,10 +140,7 @@ pub(crate) fn parse(field: Field, piece: Piece<'_>) -> Result<(u128, u128), Text
     if let Some((value, mask)) = special {
         return Ok((value, mask));
     }
-    let (value, mask) = match piece.split_once("/") {
-        Some((value, mask)) => (value, Some(mask)),
-        None => (piece, None),
-    };
+    let (value, mask) = piece.split_optional("/");
     let value = parse_number(field, value)?;
     let mask = match mask {
         None => all,
@@ -171,18 +153,14 @@ fn parse_number(field: Field, piece: Piece<'_>) -> Result<u128, TextError> {
     let all = field.all_ones();
     match field.spec().format {
         Format::Ethernet => parse_ethernet(piece),
-        Format::Ipv4 => {
-            let address: Result<Ipv4Addr, _> = piece.text.parse();
-            address
-                .map(|address| u128::from(address.to_bits()))
-                .map_err(|_| piece.error("expected an IPv4 address"))
-        }
-        Format::Ipv6 => {
-            let address: Result<Ipv6Addr, _> = piece.text.parse();
-            address
-                .map(|address| address.to_bits())
-                .map_err(|_| piece.error("expected an IPv6 address"))
-        }
+        Format::Ipv4 => match piece.text.parse::<Ipv4Addr>() {
+            Ok(address) => Ok(address.to_bits().into()),
+            Err(_) => Err(piece.error("expected an IPv4 address")),
+        },
+        Format::Ipv6 => match piece.text.parse::<Ipv6Addr>() {
+            Ok(address) => Ok(address.to_bits()),
+            Err(_) => Err(piece.error("expected an IPv6 address")),
+        },
         Format::Port => match PortNo::parse(piece.text).and_then(PortNo::to_u16) {
             Some(port) => Ok(u128::from(port)),
             None => piece.number(all),

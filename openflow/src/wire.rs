@@ -58,6 +58,19 @@ impl<'a> Reader<'a> {
         Ok(Reader::new(what, self.take(count)?))
     }
 
+    /// Returns a reader of the rest of a structure of `length` bytes, of which `read` were read.
+    /// `rule` names the allowed lengths in the error.
+    pub(crate) fn rest_of(
+        &mut self,
+        what: &'static str,
+        length: usize,
+        read: usize,
+        rule: &'static str,
+    ) -> Result<Reader<'a>, DecodeError> {
+        let rest = length.checked_sub(read);
+        self.part(what, rest.ok_or(DecodeError::length(what, length, rule))?)
+    }
+
     /// Takes the rest of an entry of `length` bytes, of which four were read. The length must be a
     /// positive multiple of 8.
     pub(crate) fn aligned(
@@ -67,7 +80,7 @@ impl<'a> Reader<'a> {
     ) -> Result<&'a [u8], DecodeError> {
         if length < 8 || !length.is_multiple_of(8) {
             let rule = "a multiple of 8, at least 8";
-            return Err(DecodeError::Length { what, length, rule });
+            return Err(DecodeError::length(what, length, rule));
         }
         self.take(length.saturating_sub(4))
     }
@@ -95,11 +108,8 @@ impl<'a> Reader<'a> {
         let bytes = self.take(count)?;
         let (high, low) = bytes.split_at(count.saturating_sub(16));
         if high.iter().any(|byte| *byte != 0) {
-            return Err(DecodeError::Length {
-                what,
-                length: count,
-                rule: "a number of at most 16 bytes",
-            });
+            let rule = "a number of at most 16 bytes";
+            return Err(DecodeError::length(what, count, rule));
         }
         Ok(low
             .iter()
@@ -130,10 +140,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn end_padding(self) -> Result<(), DecodeError> {
         match self.rest.iter().all(|byte| *byte == 0) && self.rest.len() < 8 {
             true => Ok(()),
-            false => Err(DecodeError::Trailing {
-                what: self.what,
-                bytes: self.rest.len(),
-            }),
+            false => self.end(),
         }
     }
 
@@ -154,11 +161,8 @@ impl<'a> Reader<'a> {
             let before = self.len();
             entries.push(entry(self)?);
             if self.len() == before {
-                return Err(DecodeError::Length {
-                    what: self.what,
-                    length: 0,
-                    rule: "entries of at least 1 byte",
-                });
+                let rule = "entries of at least 1 byte";
+                return Err(DecodeError::length(self.what, 0, rule));
             }
         }
         Ok(entries)
@@ -241,11 +245,8 @@ impl Writer {
     ) -> Result<(), EncodeError> {
         let length = self.len().saturating_sub(start);
         let limit = usize::from(u16::MAX);
-        let value = u16::try_from(length).map_err(|_| EncodeError::TooLong {
-            what,
-            length,
-            limit,
-        })?;
+        let value =
+            u16::try_from(length).map_err(|_| EncodeError::too_long(what, length, limit))?;
         if let Some(place) = self.bytes.get_mut(at..at.saturating_add(2)) {
             place.copy_from_slice(&value.to_be_bytes());
         }

@@ -27,11 +27,8 @@ const RANGE_PORT_MAX: u16 = 32;
 pub(super) fn decode_ct(mut reader: Reader<'_>, depth: usize) -> Result<Ct, DecodeError> {
     let flags = reader.u16()?;
     if flags & !(CT_COMMIT | CT_FORCE) != 0 {
-        return Err(DecodeError::Value {
-            what: "ct flags",
-            value: u64::from(flags),
-            rule: "only the bits 1 (commit) and 2 (force)",
-        });
+        let rule = "only the bits 1 (commit) and 2 (force)";
+        return Err(DecodeError::value("ct flags", flags, rule));
     }
     let mut source = reader.part("ct zone", 4)?;
     let zone = reader.u16()?;
@@ -40,11 +37,7 @@ pub(super) fn decode_ct(mut reader: Reader<'_>, depth: usize) -> Result<Ct, Deco
         _ => {
             let field = FieldHeader::decode(&mut source)?.known("ct zone")?;
             let part = Subfield::new(field, zone >> 6, (zone & 0x3f).saturating_add(1));
-            let bad = DecodeError::Value {
-                what: "ct zone",
-                value: u64::from(zone),
-                rule: "a range of bits within the field",
-            };
+            let bad = DecodeError::value("ct zone", zone, "a range of bits within the field");
             Zone::Field(Some(part).filter(|part| part.is_valid()).ok_or(bad)?)
         }
     };
@@ -89,21 +82,13 @@ pub(super) fn decode_nat(reader: &mut Reader<'_>) -> Result<Nat, DecodeError> {
         NAT_SOURCE => Some(NatDirection::Source),
         NAT_DESTINATION => Some(NatDirection::Destination),
         _ => {
-            return Err(DecodeError::Value {
-                what: "nat flags",
-                value: u64::from(flags),
-                rule: "src or dst, not both",
-            });
+            let rule = "src or dst, not both";
+            return Err(DecodeError::value("nat flags", flags, rule));
         }
     };
-    let value = u64::from(present);
     if present > 63 || (present & 3 != 0 && present & 12 != 0) {
         let rule = "addresses of one family, and ports";
-        return Err(DecodeError::Value {
-            what: "nat range",
-            value,
-            rule,
-        });
+        return Err(DecodeError::value("nat range", present, rule));
     }
     for (min, max) in [
         (RANGE_IPV4_MIN, RANGE_IPV4_MAX),
@@ -111,11 +96,8 @@ pub(super) fn decode_nat(reader: &mut Reader<'_>) -> Result<Nat, DecodeError> {
         (RANGE_PORT_MIN, RANGE_PORT_MAX),
     ] {
         if present & max != 0 && present & min == 0 {
-            return Err(DecodeError::Value {
-                what: "nat range",
-                value,
-                rule: "a start for every range that has an end",
-            });
+            let rule = "a start for every range that has an end";
+            return Err(DecodeError::value("nat range", present, rule));
         }
     }
     let ipv4 = |reader: &mut Reader<'_>| {
@@ -185,10 +167,8 @@ pub(super) fn encode_nat(writer: &mut Writer, nat: &Nat) -> Result<(), EncodeErr
         Some((IpAddr::V6(_), None)) => present |= RANGE_IPV6_MIN,
         Some((IpAddr::V6(_), Some(IpAddr::V6(_)))) => present |= RANGE_IPV6_MIN | RANGE_IPV6_MAX,
         Some(_) => {
-            return Err(EncodeError::Misplaced {
-                what: "a nat range",
-                rule: "its first and last address must be of the same family",
-            });
+            let rule = "its first and last address must be of the same family";
+            return Err(EncodeError::misplaced("a nat range", rule));
         }
     }
     present |= flag(nat.ports.is_some(), RANGE_PORT_MIN);

@@ -21,11 +21,7 @@ pub(crate) fn decode_instructions(mut reader: Reader<'_>) -> Result<Vec<Action>,
         let (number, length) = (reader.u16()?, usize::from(reader.u16()?));
         let reader = Reader::new("instruction", reader.aligned("instruction", length)?);
         let rule = "1 to 5, each at most once";
-        let bad = DecodeError::Value {
-            what: "instruction",
-            value: u64::from(number),
-            rule,
-        };
+        let bad = DecodeError::value("instruction", number, rule);
         let kind = Kind::from_number(Number::Instruction(number))
             .filter(|_| !seen.contains(&number))
             .ok_or(bad)?;
@@ -94,10 +90,7 @@ pub(crate) fn encode_instructions(
     let mut last = 0;
     for action in others {
         let rule = "instructions follow the actions, each at most once, in the order clear_actions, write_actions, write_metadata, goto_table";
-        let bad = EncodeError::Misplaced {
-            what: "an action or instruction",
-            rule,
-        };
+        let bad = EncodeError::misplaced("an action or instruction", rule);
         let kind = instruction(action)
             .filter(|kind| rank(*kind) > last)
             .ok_or(bad)?;

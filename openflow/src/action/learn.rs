@@ -14,11 +14,11 @@ use super::text::{arrow, parse_field, parse_subfield};
 use super::wire::{begin, header_bytes, subfield};
 use super::{Action, COUNT_MAX};
 use crate::error::{DecodeError, EncodeError, TextError};
-use crate::field::Field;
+use crate::field::{Field, low_bits};
 use crate::matches::FieldHeader;
 use crate::subfield::Subfield;
 use crate::text::Piece;
-use crate::value::{parse, set_field_text};
+use crate::value::{hex, parse, set_field_text};
 use crate::wire::{Reader, Writer};
 
 /// Parameters of [`Action::Learn`]. Every packet that reaches the action installs or replaces the
@@ -134,10 +134,9 @@ pub(super) fn decode(mut reader: Reader<'_>, has_limit: bool) -> Result<Learn, D
         false => SEND_FLOW_REM | DELETE_LEARNED,
     };
     if flags & !known != 0 {
-        let (what, value) = ("learn flags", u64::from(flags));
         let rule =
             "only the bits 1 (send_flow_rem), 2 (delete_learned) and, with a limit, 4 (result_dst)";
-        return Err(DecodeError::Value { what, value, rule });
+        return Err(DecodeError::value("learn flags", flags, rule));
     }
     if has_limit {
         limit = reader.u32()?;
@@ -182,11 +181,7 @@ pub(super) fn decode(mut reader: Reader<'_>, has_limit: bool) -> Result<Learn, D
 
 fn decode_part(reader: &mut Reader<'_>, header: u16) -> Result<LearnPart, DecodeError> {
     let bits = header & BITS;
-    let bad = |rule| DecodeError::Value {
-        what: "learn",
-        value: u64::from(header),
-        rule,
-    };
+    let bad = |rule| DecodeError::value("learn", header, rule);
     let place = |reader: &mut Reader<'_>| {
         let field = FieldHeader::decode(reader)?.known("learn")?;
         let offset = reader.u16()?;
@@ -272,10 +267,7 @@ fn encode_part(writer: &mut Writer, part: LearnPart) -> Result<(), EncodeError> 
     let bits = match (source, destination) {
         (LearnSource::Packet(source), Some(destination)) if source.bits != destination.bits => {
             let rule = "source and destination must have the same number of bits";
-            return Err(EncodeError::Misplaced {
-                what: "a part of learn",
-                rule,
-            });
+            return Err(EncodeError::misplaced("a part of learn", rule));
         }
         (_, Some(destination)) => destination.bits,
         (LearnSource::Packet(source), None) => source.bits,
@@ -283,10 +275,7 @@ fn encode_part(writer: &mut Writer, part: LearnPart) -> Result<(), EncodeError> 
     };
     if !(1..=BITS).contains(&bits) {
         let rule = "it must have 1 to 1023 bits";
-        return Err(EncodeError::Misplaced {
-            what: "a part of learn",
-            rule,
-        });
+        return Err(EncodeError::misplaced("a part of learn", rule));
     }
     let place = |writer: &mut Writer, place: Subfield| {
         encode_field(writer, place.field);
@@ -371,9 +360,9 @@ impl fmt::Display for Learn {
 
 impl fmt::Display for LearnPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let number = |value: u128| match value {
-            0 => "0".to_owned(),
-            value => format!("{value:#x}"),
+        let text = |source: LearnSource| match source {
+            LearnSource::Value(value) => hex(value),
+            LearnSource::Packet(source) => source.to_string(),
         };
         match *self {
             LearnPart::Match {
@@ -386,24 +375,16 @@ impl fmt::Display for LearnPart {
             }
             LearnPart::Match {
                 destination,
-                source: LearnSource::Value(value),
-            } => write!(f, "{destination}={}", number(value)),
-            LearnPart::Match {
-                destination,
                 source: LearnSource::Packet(source),
             } if source == destination => write!(f, "{destination}"),
             LearnPart::Match {
                 destination,
-                source: LearnSource::Packet(source),
-            } => write!(f, "{destination}={source}"),
+                source,
+            } => write!(f, "{destination}={}", text(source)),
             LearnPart::Load {
                 destination,
-                source: LearnSource::Value(value),
-            } => write!(f, "load:{}->{destination}", number(value)),
-            LearnPart::Load {
-                destination,
-                source: LearnSource::Packet(source),
-            } => write!(f, "load:{source}->{destination}"),
+                source,
+            } => write!(f, "load:{}->{destination}", text(source)),
             LearnPart::Output(port) => write!(f, "output:{port}"),
         }
     }
@@ -413,10 +394,7 @@ impl fmt::Display for LearnPart {
 pub(super) fn parse_learn(arguments: Piece<'_>) -> Result<Action, TextError> {
     let mut learn = Learn::default();
     for piece in arguments.pieces()? {
-        let (name, value) = match piece.split_once("=") {
-            Some((name, value)) => (name, value),
-            None => (piece, piece),
-        };
+        let (name, value) = piece.split_once("=").unwrap_or((piece, piece));
         match name.text {
             "table" => learn.table = value.to()?,
             "priority" => learn.priority = value.to()?,
@@ -484,8 +462,7 @@ fn parse_source(piece: Piece<'_>, destination: Subfield) -> Result<LearnSource, 
         .text
         .starts_with(|letter: char| letter.is_ascii_digit())
     {
-        let unused = 128_u32.saturating_sub(u32::from(destination.bits));
-        let max = u128::MAX.checked_shr(unused).unwrap_or(0);
+        let max = low_bits(destination.bits.into());
         return piece.number(max).map(LearnSource::Value);
     }
     let source = parse_subfield(piece)?;

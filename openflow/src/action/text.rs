@@ -10,10 +10,10 @@ use std::str::FromStr;
 
 use super::learn::parse_learn;
 use super::table::{Kind, kind_named};
-use super::wire::IN_PORT_16;
+use super::wire::{IN_PORT_16, resubmit};
 use super::{Action, Controller, Ct, DEPTH_MAX, Multipath, Nat, NatDirection, Zone};
 use crate::error::TextError;
-use crate::field::Field;
+use crate::field::{Field, low_bits};
 use crate::port::PortNo;
 use crate::subfield::Subfield;
 use crate::text::{Piece, dotted};
@@ -154,9 +154,7 @@ fn controller_text(controller: &Controller) -> String {
         pause,
         meter,
     } = controller;
-    let reason_name = REASONS
-        .get(usize::from(*reason))
-        .map_or_else(|| reason.to_string(), |name| (*name).to_owned());
+    let reason_name = name_of(&REASONS, (*reason).into());
     let parts: Vec<String> = [
         (*reason != 1).then(|| format!("reason={reason_name}")),
         (*max_len != 65535).then(|| format!("max_len={max_len}")),
@@ -176,16 +174,25 @@ fn controller_text(controller: &Controller) -> String {
     }
 }
 
+/// Returns the name at this position, or else the number.
+fn name_of(names: &[&str], number: u16) -> String {
+    let name = names.get(usize::from(number));
+    name.map_or_else(|| number.to_string(), |name| (*name).to_owned())
+}
+
+/// Parses what [`name_of`] returns.
+fn parse_named<T: TryFrom<u128>>(names: &[&str], piece: Piece<'_>) -> Result<T, TextError> {
+    let position = (0..=u128::MAX).zip(names).find(|it| *it.1 == piece.text);
+    let number = position.and_then(|(position, _)| T::try_from(position).ok());
+    number.map_or_else(|| piece.to(), Ok)
+}
+
 fn multipath_text(multipath: Multipath) -> String {
-    let name = |names: &[&str], number: u16| {
-        let name = names.get(usize::from(number));
-        name.map_or_else(|| number.to_string(), |name| (*name).to_owned())
-    };
     format!(
         "multipath({},{},{},{},{},{})",
-        name(&HASH_FIELDS, multipath.fields),
+        name_of(&HASH_FIELDS, multipath.fields),
         multipath.basis,
-        name(&MULTIPATH_ALGORITHMS, multipath.algorithm),
+        name_of(&MULTIPATH_ALGORITHMS, multipath.algorithm),
         u32::from(multipath.last).saturating_add(1),
         multipath.argument,
         multipath.destination
@@ -199,18 +206,11 @@ fn parse_multipath(arguments: Piece<'_>) -> Result<Multipath, TextError> {
             arguments.error("expected fields, basis, algorithm, links, argument and destination")
         );
     };
-    let number = |names: &[&str], piece: &Piece<'_>| {
-        let position = names.iter().position(|name| *name == piece.text);
-        position.map_or_else(
-            || piece.to(),
-            |position| u16::try_from(position).map_err(|_| piece.error("the number is too large")),
-        )
-    };
     let last = links.to::<u32>()?.checked_sub(1);
     Ok(Multipath {
-        fields: number(&HASH_FIELDS, fields)?,
+        fields: parse_named(&HASH_FIELDS, *fields)?,
         basis: basis.to()?,
-        algorithm: number(&MULTIPATH_ALGORITHMS, algorithm)?,
+        algorithm: parse_named(&MULTIPATH_ALGORITHMS, *algorithm)?,
         last: last
             .and_then(|last| u16::try_from(last).ok())
             .ok_or_else(|| links.error("expected 1 to 65536 links"))?,
@@ -353,9 +353,7 @@ fn parse_unlisted(name: &str, arguments: Piece<'_>) -> Result<Option<Action>, Te
         "load" => {
             let (value, destination) = arrow(arguments)?;
             let destination = parse_subfield(destination)?;
-            let max = u128::MAX
-                .checked_shr(128_u32.saturating_sub(u32::from(destination.bits)))
-                .unwrap_or(0);
+            let max = low_bits(destination.bits.into());
             Action::load(destination, value.number(max)?)
         }
         "strip_vlan" => Action::PopVlan,
@@ -408,10 +406,7 @@ fn parse_kind(kind: Kind, arguments: Piece<'_>, depth: usize) -> Result<Action, 
         }
         Kind::Move => {
             let (source, destination) = arrow(arguments)?;
-            Action::Move {
-                source: parse_subfield(source)?,
-                destination: parse_subfield(destination)?,
-            }
+            Action::copy(parse_subfield(source)?, parse_subfield(destination)?)
         }
         Kind::Meter => Action::Meter(arguments.to()?),
         Kind::ResubmitPort | Kind::Resubmit | Kind::ResubmitCt => parse_resubmit(arguments)?,
@@ -479,18 +474,19 @@ fn parse_port_action(piece: Piece<'_>) -> Result<Option<Action>, TextError> {
     if piece.text.starts_with(|c: char| c.is_ascii_digit()) {
         return Ok(None);
     }
-    Ok(PortNo::parse(piece.text).map(|port| match port {
+    Ok(PortNo::parse(piece.text).map(output_to))
+}
+
+fn output_to(port: PortNo) -> Action {
+    match port {
         PortNo::CONTROLLER => Action::OutputController { max_len: 65535 },
         port => Action::Output(port),
-    }))
+    }
 }
 
 fn parse_output(arguments: Piece<'_>) -> Result<Action, TextError> {
     if let Some(port) = PortNo::parse(arguments.text) {
-        return Ok(match port {
-            PortNo::CONTROLLER => Action::OutputController { max_len: 65535 },
-            port => Action::Output(port),
-        });
+        return Ok(output_to(port));
     }
     if !arguments.text.contains('=') {
         return parse_subfield(arguments).map(Action::OutputField);
@@ -533,14 +529,7 @@ fn parse_resubmit(arguments: Piece<'_>) -> Result<Action, TextError> {
     if let Some(other) = parts.next() {
         return Err(other.error("expected resubmit(PORT,TABLE[,ct])"));
     }
-    Ok(match (in_port, table) {
-        (IN_PORT_16, 0..=254) if !original_direction => Action::Resubmit { table },
-        _ => Action::ResubmitFrom {
-            in_port,
-            table,
-            original_direction,
-        },
-    })
+    Ok(resubmit(in_port, table, original_direction))
 }
 
 fn parse_controller(arguments: Piece<'_>) -> Result<Action, TextError> {
@@ -558,11 +547,7 @@ fn parse_controller(arguments: Piece<'_>) -> Result<Action, TextError> {
             "id" => controller.controller_id = value.to()?,
             "userdata" => controller.userdata = value.bytes()?,
             "meter_id" => controller.meter = Some(value.to()?),
-            "reason" => {
-                let place = REASONS.iter().position(|name| *name == value.text);
-                let number = place.and_then(|place| u8::try_from(place).ok());
-                controller.reason = number.map_or_else(|| value.to(), Ok)?;
-            }
+            "reason" => controller.reason = parse_named(&REASONS, value)?,
             _ => {
                 return Err(name.error("expected max_len, id, userdata, meter_id, reason or pause"));
             }
@@ -640,11 +625,8 @@ fn parse_ct(arguments: Piece<'_>, depth: usize) -> Result<Ct, TextError> {
 fn parse_nat(arguments: Piece<'_>) -> Result<Nat, TextError> {
     let mut nat = Nat::default();
     for piece in arguments.pieces()? {
-        let (name, range) = match piece.split_once("=") {
-            Some((name, range)) => (name.text, Some(range)),
-            None => (piece.text, None),
-        };
-        match name {
+        let (name, range) = piece.split_optional("=");
+        match name.text {
             "persistent" => nat.persistent = true,
             "hash" => nat.hash = true,
             "random" => nat.random = true,
@@ -671,7 +653,7 @@ fn parse_nat_range(nat: &mut Nat, range: Piece<'_>) -> Result<(), TextError> {
         None => (range, None),
     };
     if !addresses.text.is_empty() {
-        let (first, last) = ends(addresses);
+        let (first, last) = addresses.split_optional("-");
         let first = parse_address(first)?;
         let last = last.map(parse_address).transpose()?;
         if last.is_some_and(|last| last.is_ipv4() != first.is_ipv4()) {
@@ -680,17 +662,10 @@ fn parse_nat_range(nat: &mut Nat, range: Piece<'_>) -> Result<(), TextError> {
         nat.addresses = Some((first, last));
     }
     if let Some(ports) = ports {
-        let (first, last) = ends(ports);
+        let (first, last) = ports.split_optional("-");
         nat.ports = Some((first.to()?, last.map(Piece::to).transpose()?));
     }
     Ok(())
-}
-
-fn ends(range: Piece<'_>) -> (Piece<'_>, Option<Piece<'_>>) {
-    match range.split_once("-") {
-        Some((first, last)) => (first, Some(last)),
-        None => (range, None),
-    }
 }
 
 fn parse_address(piece: Piece<'_>) -> Result<IpAddr, TextError> {

@@ -86,14 +86,9 @@ fn decode_body(kind: Kind, mut reader: Reader<'_>, depth: usize) -> Result<Actio
         }
         Kind::Move => decode_move(&mut reader)?,
         Kind::Meter => Action::Meter(reader.u32()?),
-        Kind::ResubmitPort => Action::ResubmitFrom {
-            in_port: reader.u16()?,
-            table: 255,
-            original_direction: false,
-        },
-        Kind::Resubmit | Kind::ResubmitCt => {
-            decode_resubmit(&mut reader, kind == Kind::ResubmitCt)?
-        }
+        Kind::ResubmitPort => resubmit(reader.u16()?, 255, false),
+        Kind::Resubmit => resubmit(reader.u16()?, reader.u8()?, false),
+        Kind::ResubmitCt => resubmit(reader.u16()?, reader.u8()?, true),
         Kind::PopQueue => Action::PopQueue,
         Kind::Note => Action::Note(reader.rest().to_vec()),
         Kind::OutputField => decode_output_field(&mut reader)?,
@@ -123,11 +118,7 @@ fn decode_body(kind: Kind, mut reader: Reader<'_>, depth: usize) -> Result<Actio
                 .checked_add(1)
                 .filter(|clause| *clause <= n && n <= 64);
             let rule = "at most 64 clauses, and a clause number below that";
-            let bad = DecodeError::Value {
-                what: "conjunction",
-                value: u64::from(n),
-                rule,
-            };
+            let bad = DecodeError::value("conjunction", n, rule);
             Action::Conjunction {
                 clause: clause.ok_or(bad)?,
                 n,
@@ -169,11 +160,8 @@ fn decode_body(kind: Kind, mut reader: Reader<'_>, depth: usize) -> Result<Actio
         | Kind::WriteActions
         | Kind::ApplyActions
         | Kind::ClearActions => {
-            return Err(DecodeError::Value {
-                what: "action",
-                value: 0,
-                rule: "an action, not an instruction",
-            });
+            let rule = "an action, not an instruction";
+            return Err(DecodeError::value("action", 0_u8, rule));
         }
     };
     reader.end_padding()?;
@@ -199,19 +187,16 @@ fn decode_move(reader: &mut Reader<'_>) -> Result<Action, DecodeError> {
     })
 }
 
-fn decode_resubmit(
-    reader: &mut Reader<'_>,
-    original_direction: bool,
-) -> Result<Action, DecodeError> {
-    let (in_port, table) = (reader.u16()?, reader.u8()?);
-    Ok(match (in_port, table, original_direction) {
+/// Returns [`Action::Resubmit`] if that has the same effect, and else [`Action::ResubmitFrom`].
+pub(super) fn resubmit(in_port: u16, table: u8, original_direction: bool) -> Action {
+    match (in_port, table, original_direction) {
         (IN_PORT_16, 0..=254, false) => Action::Resubmit { table },
         _ => Action::ResubmitFrom {
             in_port,
             table,
             original_direction,
         },
-    })
+    }
 }
 
 fn decode_output_field(reader: &mut Reader<'_>) -> Result<Action, DecodeError> {
@@ -272,17 +257,9 @@ fn decode_controller(mut reader: Reader<'_>) -> Result<Action, DecodeError> {
 }
 
 pub(super) fn subfield(field: Field, offset: u16, bits: u16) -> Result<Subfield, DecodeError> {
-    let subfield = Subfield {
-        field,
-        offset,
-        bits,
-    };
+    let subfield = Subfield::new(field, offset, bits);
     let rule = "a range of bits within the field";
-    let bad = DecodeError::Value {
-        what: field.spec().name,
-        value: u64::from(offset),
-        rule,
-    };
+    let bad = DecodeError::value(field.spec().name, offset, rule);
     Some(subfield)
         .filter(|subfield| subfield.is_valid())
         .ok_or(bad)
@@ -297,10 +274,7 @@ fn packed_subfield(field: Field, packed: u16) -> Result<Subfield, DecodeError> {
 /// Packs a subfield in the way that [`packed_subfield`] unpacks it.
 pub(crate) fn packed(subfield: Subfield) -> Result<u16, EncodeError> {
     let rule = "it must have 1 to 64 bits";
-    let bad = EncodeError::Misplaced {
-        what: "a part of a field",
-        rule,
-    };
+    let bad = EncodeError::misplaced("a part of a field", rule);
     let bits = subfield
         .bits
         .checked_sub(1)
@@ -316,10 +290,8 @@ pub(crate) fn encode_actions(
     depth: usize,
 ) -> Result<(), EncodeError> {
     if depth > DEPTH_MAX {
-        return Err(EncodeError::Misplaced {
-            what: "an action",
-            rule: "actions can be nested at most 8 levels deep",
-        });
+        let rule = "actions can be nested at most 8 levels deep";
+        return Err(EncodeError::misplaced("an action", rule));
     }
     actions
         .iter()
@@ -397,11 +369,7 @@ fn encode_unpadded(writer: &mut Writer, action: &Action, depth: usize) -> Result
         Action::DecTtl => begin(writer, Kind::DecTtl),
         Action::DecTtlControllers(ids) => {
             begin(writer, Kind::DecTtlControllers);
-            let bad = EncodeError::TooLong {
-                what: "dec_ttl",
-                length: ids.len(),
-                limit: 65535,
-            };
+            let bad = EncodeError::too_long("dec_ttl", ids.len(), 65535);
             writer.u16(u16::try_from(ids.len()).map_err(|_| bad)?);
             writer.zeros(4);
             ids.iter().for_each(|id| writer.u16(*id));
@@ -429,10 +397,7 @@ fn encode_unpadded(writer: &mut Writer, action: &Action, depth: usize) -> Result
         Action::Conjunction { id, clause, n } => {
             begin(writer, Kind::Conjunction);
             let rule = "clauses are counted from 1";
-            let bad = EncodeError::Misplaced {
-                what: "conjunction clause 0",
-                rule,
-            };
+            let bad = EncodeError::misplaced("conjunction clause 0", rule);
             writer.u8(clause.checked_sub(1).ok_or(bad)?);
             writer.u8(*n);
             writer.u32(*id);
@@ -470,10 +435,7 @@ fn encode_unpadded(writer: &mut Writer, action: &Action, depth: usize) -> Result
         | Action::ClearActions
         | Action::WriteActions(_) => {
             let rule = "instructions are allowed only at the end of a flow, not within actions, groups or packet-outs";
-            return Err(EncodeError::Misplaced {
-                what: "an instruction",
-                rule,
-            });
+            return Err(EncodeError::misplaced("an instruction", rule));
         }
         Action::Unknown { kind, body } => {
             writer.u16(*kind);
@@ -508,10 +470,8 @@ fn encode_move(
     destination: Subfield,
 ) -> Result<(), EncodeError> {
     if source.bits != destination.bits {
-        return Err(EncodeError::Misplaced {
-            what: "a move",
-            rule: "source and destination must have the same number of bits",
-        });
+        let rule = "source and destination must have the same number of bits";
+        return Err(EncodeError::misplaced("a move", rule));
     }
     begin(writer, Kind::Move);
     writer.u16(source.bits);

@@ -71,12 +71,7 @@ impl FromStr for Group {
 
     fn from_str(text: &str) -> Result<Group, TextError> {
         let whole = Piece::new(text).trim();
-        let mut group = Group {
-            id: 0,
-            kind: GroupType::All,
-            buckets: Vec::new(),
-            selection: None,
-        };
+        let mut group = Group::empty(0, GroupType::All);
         let mut parts = whole.text.split("bucket=").map(|part| whole.part(part));
         let head = parts.next().unwrap_or(whole);
         let mut has_id = false;
@@ -174,10 +169,7 @@ fn parse_fields(list: Piece<'_>) -> Result<Vec<SelectionField>, TextError> {
 
 fn parse_bucket(text: Piece<'_>, id: u32) -> Result<Bucket, TextError> {
     let mut bucket = Bucket::new(id, Vec::new());
-    let (head, actions) = match text.split_once("actions=") {
-        Some((head, actions)) => (head, Some(actions)),
-        None => (text, None),
-    };
+    let (head, actions) = text.split_optional("actions=");
     for piece in head.pieces()? {
         match piece
             .split_once(":")

@@ -12,7 +12,7 @@ use super::{Match, MatchField, UnknownField};
 use crate::error::TextError;
 use crate::field::{Field, Format};
 use crate::text::{Piece, dotted};
-use crate::value::{parse, special_text};
+use crate::value::{hex, parse, special_text};
 
 const ETH_IPV4: u128 = 0x0800;
 const ETH_IPV6: u128 = 0x86dd;
@@ -174,9 +174,9 @@ impl Match {
             Field::Ipv6Label => format!("{name}={value:#07x}/{mask:#07x}"),
             Field::CtZone if is_exact => format!("{name}={value}"),
             _ => match field.spec().format {
-                Format::Hexadecimal if is_exact => format!("{name}={}", hexadecimal(value)),
+                Format::Hexadecimal if is_exact => format!("{name}={}", hex(value)),
                 Format::Hexadecimal => {
-                    format!("{name}={}/{}", hexadecimal(value), hexadecimal(mask))
+                    format!("{name}={}/{}", hex(value), hex(mask))
                 }
                 Format::Decimal if is_exact => format!("{name}={value}"),
                 Format::Decimal | Format::Port | Format::Port32 if !is_exact => {
@@ -283,13 +283,6 @@ impl Match {
 
 fn is_icmp6(of: &Match) -> bool {
     of.exact_value(Field::EthType) == Some(ETH_IPV6) && of.exact_value(Field::IpProto) == Some(58)
-}
-
-fn hexadecimal(value: u128) -> String {
-    match value {
-        0 => "0".to_owned(),
-        _ => format!("{value:#x}"),
-    }
 }
 
 fn vlan_text(value: u128, mask: u128) -> String {

@@ -8,7 +8,7 @@
 
 use super::{Match, MatchField, UnknownField};
 use crate::error::{DecodeError, EncodeError};
-use crate::field::{Field, OXM_EXPERIMENTER};
+use crate::field::{Field, OXM_EXPERIMENTER, low_bits};
 use crate::port::PortNo;
 use crate::wire::{Reader, Writer};
 
@@ -42,6 +42,14 @@ impl FieldHeader {
         })
     }
 
+    /// Returns the length of the value in bytes. A mask is as long as the value.
+    fn value_length(&self) -> usize {
+        match self.has_mask {
+            true => self.length / 2,
+            false => self.length,
+        }
+    }
+
     /// Returns the field, or an error with its number if the field table does not list it.
     pub(crate) fn known(&self, what: &'static str) -> Result<Field, DecodeError> {
         let [high, low, number, _] = self.raw.to_be_bytes();
@@ -59,19 +67,10 @@ impl Match {
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Match, DecodeError> {
         let kind = reader.u16()?;
         if kind != OFPMT_OXM {
-            return Err(DecodeError::Value {
-                what: "match type",
-                value: u64::from(kind),
-                rule: "1 (OXM)",
-            });
+            return Err(DecodeError::value("match type", kind, "1 (OXM)"));
         }
         let length = usize::from(reader.u16()?);
-        let body = length.checked_sub(4).ok_or(DecodeError::Length {
-            what: "match",
-            length,
-            rule: "at least 4",
-        })?;
-        let decoded = Match::decode_fields(reader.part("match", body)?)?;
+        let decoded = Match::decode_fields(reader.rest_of("match", length, 4, "at least 4")?)?;
         reader.skip(length.next_multiple_of(8).saturating_sub(length))?;
         Ok(decoded)
     }
@@ -157,16 +156,9 @@ impl Match {
         if entry.field == Field::InPortOxm {
             let value = u32::try_from(entry.value).unwrap_or(u32::MAX);
             let rule = "a port below 0xff00, or a reserved one";
-            let error = DecodeError::Value {
-                what: "in_port",
-                value: u64::from(value),
-                rule,
-            };
-            self.insert(
-                Field::InPort,
-                u128::from(PortNo(value).to_u16().ok_or(error)?),
-                0xffff,
-            );
+            let error = DecodeError::value("in_port", value, rule);
+            let port = PortNo(value).to_u16().ok_or(error)?;
+            self.insert(Field::InPort, port.into(), 0xffff);
             return Ok(());
         }
         self.insert(entry.field, entry.value, entry.mask);
@@ -187,30 +179,16 @@ fn decode_body(
     field: Field,
     header: FieldHeader,
 ) -> Result<MatchField, DecodeError> {
-    let half = match header.has_mask {
-        true => header.length / 2,
-        false => header.length,
-    };
+    let half = header.value_length();
     let what = field.spec().name;
     let bytes = usize::from(field.spec().bytes);
     let is_whole = !header.has_mask || header.length.is_multiple_of(2);
     if !is_whole || (bytes != 0 && half != bytes) {
         let rule = "the length of the field, doubled if there is a mask";
-        return Err(DecodeError::Length {
-            what,
-            length: header.length,
-            rule,
-        });
+        return Err(DecodeError::length(what, header.length, rule));
     }
     let value = reader.number(half)?;
-    let wire_ones = match half {
-        0..=15 => {
-            !(u128::MAX
-                .checked_shl(u32::try_from(half.saturating_mul(8)).unwrap_or(0))
-                .unwrap_or(0))
-        }
-        _ => u128::MAX,
-    };
+    let wire_ones = low_bits(u32::try_from(half.saturating_mul(8)).unwrap_or(u32::MAX));
     let mask = match header.has_mask {
         true => reader.number(half)?,
         false => field.all_ones(),
@@ -224,11 +202,8 @@ fn decode_body(
     };
     if (value & mask) & !field.all_ones() != 0 || mask & !field.all_ones() != 0 {
         let value = u64::try_from(value).unwrap_or(u64::MAX);
-        return Err(DecodeError::Value {
-            what,
-            value,
-            rule: "a value and a mask that fit into the field",
-        });
+        let rule = "a value and a mask that fit into the field";
+        return Err(DecodeError::value(what, value, rule));
     }
     Ok(MatchField {
         field,
@@ -239,11 +214,7 @@ fn decode_body(
 
 /// Returns whether the value fits into 16 bytes. Longer Geneve options are kept as unknown fields.
 fn is_representable(field: Field, header: FieldHeader) -> bool {
-    let half = match header.has_mask {
-        true => header.length / 2,
-        false => header.length,
-    };
-    !matches!(field, Field::TunMetadata(_)) || half <= 16
+    !matches!(field, Field::TunMetadata(_)) || header.value_length() <= 16
 }
 
 /// Encodes header and value of a field, and its mask unless the match is exact.

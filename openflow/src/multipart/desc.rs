@@ -64,11 +64,8 @@ pub(super) fn encode_text(
     size: usize,
 ) -> Result<(), EncodeError> {
     if text.len() >= size {
-        return Err(EncodeError::TooLong {
-            what: "text",
-            length: text.len(),
-            limit: size.saturating_sub(1),
-        });
+        let limit = size.saturating_sub(1);
+        return Err(EncodeError::too_long("text", text.len(), limit));
     }
     writer.slice(text);
     writer.zeros(size.saturating_sub(text.len()));
@@ -79,11 +76,7 @@ pub(super) fn encode_text(
 pub(super) fn decode_text(reader: &mut Reader<'_>, size: usize) -> Result<Bytes, DecodeError> {
     let bytes = reader.take(size)?;
     let end = bytes.iter().position(|byte| *byte == 0);
-    let bad = DecodeError::Length {
-        what: "text",
-        length: size,
-        rule: "a text that ends with a zero byte",
-    };
+    let bad = DecodeError::length("text", size, "a text that ends with a zero byte");
     Ok(Bytes::copy_from_slice(
         bytes.get(..end.ok_or(bad)?).unwrap_or_default(),
     ))

@@ -107,12 +107,7 @@ impl FlowDesc {
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<FlowDesc, DecodeError> {
         let length = usize::from(reader.u16()?);
-        let bad = DecodeError::Length {
-            what: "flow description",
-            length,
-            rule: "at least 40",
-        };
-        let mut reader = reader.part("flow description", length.checked_sub(2).ok_or(bad)?)?;
+        let mut reader = reader.rest_of("flow description", length, 2, "at least 40")?;
         reader.skip(2)?;
         let table = reader.u8()?;
         reader.skip(1)?;

@@ -63,11 +63,7 @@ impl TableFeatures {
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<TableFeatures, DecodeError> {
         let length = usize::from(reader.u16()?);
-        let bad = DecodeError::Length {
-            what: "table features",
-            length,
-            rule: "at least 64",
-        };
+        let bad = DecodeError::length("table features", length, "at least 64");
         let properties = length.checked_sub(FEATURES_LENGTH).ok_or(bad)?;
         Ok(TableFeatures {
             table: reader.u8()?,
@@ -98,11 +94,7 @@ impl TableDesc {
         let (length, table) = (usize::from(reader.u16()?), reader.u8()?);
         reader.skip(1)?;
         let config = reader.u32()?;
-        let bad = DecodeError::Length {
-            what: "table description",
-            length,
-            rule: "at least 8",
-        };
+        let bad = DecodeError::length("table description", length, "at least 8");
         let properties = reader.take(length.checked_sub(DESC_LENGTH).ok_or(bad)?)?;
         Ok(TableDesc {
             table,
