@@ -21,19 +21,21 @@
 
 mod pod;
 
-use std::{io, net::IpAddr, path::PathBuf, time::Duration};
+use std::{
+    io,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::{
-    Table, keys,
-    vswitch::{Interface, Port},
-};
+use weft_schema::{Table, keys, vswitch::Interface};
 
 use crate::{
     Answer, Bandwidth, Error, bandwidth,
     detach::remove_ports,
-    error::Awaited,
+    error::{Awaited, link_failed},
     host_interface::{NETWORK, WITH, host_interface_name, is_gone, is_of},
     link::{Links, Mac, Reach, Route, open_links, set_ipv6_setting},
     netns::Netns,
@@ -110,20 +112,13 @@ pub(crate) enum Destinations {
 /// # Errors
 /// The step that failed. What this call had created is removed.
 pub async fn attach(attach: &Attach) -> Result<Attached, Error> {
-    attach_with(attach, Destinations::All).await
-}
-
-/// Like [`attach`], with routes to these destinations.
-pub(crate) async fn attach_with(
-    attach: &Attach,
-    destinations: Destinations,
-) -> Result<Attached, Error> {
-    let (attached, _) = attach_one(attach, destinations).await?;
+    let (attached, _) = attach_with(attach, Destinations::All).await?;
     Ok(attached)
 }
 
-/// Like [`attach_with`]. Also returns the answer's value of [`keys::SECONDARY`].
-async fn attach_one(
+/// Like [`attach`], with routes to these destinations. Also returns the answer's value of
+/// [`keys::SECONDARY`].
+pub(crate) async fn attach_with(
     attach: &Attach,
     destinations: Destinations,
 ) -> Result<(Attached, String), Error> {
@@ -144,19 +139,10 @@ async fn try_attach(
     host: &str,
     created: &mut Created,
 ) -> Result<(Attached, String), Error> {
-    let netns = Netns::open(&attach.netns).map_err(|source| Error::Namespace {
-        path: attach.netns.clone(),
-        source,
-    })?;
+    let netns = open_netns(&attach.netns)?;
     let mut stopwatch = Stopwatch::start();
     let mut ovsdb = LocalOvsdb::new(&attach.ovsdb, attach.patience);
-    let bridge = ovsdb
-        .wait(
-            Awaited::Bridge,
-            |state| Ok(state.integration_bridge().cloned()),
-            |state| format!("{} bridges", state.bridges.len()),
-        )
-        .await?;
+    let bridge = ovsdb.bridge().await?;
     stopwatch.done("bridge");
     created.is_veth = ensure_veth(node, &netns, attach, host).await?;
     if bridge.datapath_type == "netdev" {
@@ -185,23 +171,15 @@ async fn try_attach(
     let default_routes = configure(&netns, attach, answer.clone(), destinations).await?;
     stopwatch.done("interface");
     tracing::debug!(port = %attach.iface_id, interface = %host, "attached");
-    let Answer {
-        mac,
-        addresses,
-        gateways,
-        peers: _,
-        mtu,
-        further,
-    } = answer;
     let attached = Attached {
         host_interface: host.to_owned(),
         host_mac,
-        mac,
-        addresses,
-        gateways,
+        mac: answer.mac,
+        addresses: answer.addresses,
+        gateways: answer.gateways,
         default_routes,
-        mtu,
-        further,
+        mtu: answer.mtu,
+        further: answer.further,
         steps: stopwatch.stop(),
     };
     Ok((attached, secondary))
@@ -230,11 +208,8 @@ async fn ensure_veth(
 
 fn set_ipv4_setting(interface: &str, setting: &str, value: &str) -> Result<(), Error> {
     let path = format!("/proc/sys/net/ipv4/conf/{interface}/{setting}");
-    std::fs::write(&path, value).map_err(|source| Error::Link {
-        action: format!("{path} = {value}"),
-        interface: interface.to_owned(),
-        source,
-    })
+    let failed = |source| link_failed(format!("{path} = {value}"), interface, source);
+    std::fs::write(&path, value).map_err(failed)
 }
 
 /// Keeps the node's network stack from answering or routing the pod's packets: with the userspace
@@ -243,14 +218,11 @@ fn prepare_for_userspace(netns: &Netns, attach: &Attach, host: &str) -> Result<(
     for (setting, value) in [("arp_ignore", "8"), ("rp_filter", "1"), ("forwarding", "0")] {
         set_ipv4_setting(host, setting, value)?;
     }
+    let action = "switching off transmit checksums";
     netns
         .run(|| disable_transmit_checksums(&attach.interface))
         .and_then(|result| result)
-        .map_err(|source| Error::Link {
-            action: "switching off transmit checksums".to_owned(),
-            interface: attach.interface.clone(),
-            source,
-        })
+        .map_err(|source| link_failed(action, &attach.interface, source))
 }
 
 /// Adds the port to the integration bridge, unless it exists, and removes ports that are in its way
@@ -261,40 +233,24 @@ pub(crate) async fn ensure_port(
     attach: &Attach,
     host: &str,
 ) -> Result<(Uuid, bool), Error> {
-    let (bridge, right, wrong) = ovsdb
-        .wait(
-            Awaited::Bridge,
-            |state| {
-                let Some(bridge) = state.integration_bridge() else {
-                    return Ok(None);
-                };
-                let id = |interface: &Interface, key| {
-                    interface.external_ids.get(key).cloned().unwrap_or_default()
-                };
-                let is_right = |interface: &Interface| {
-                    interface.name == host
-                        && id(interface, keys::IFACE_ID) == attach.iface_id
-                        && id(interface, keys::IFACE_ID_VER) == attach.uid
-                        && id(interface, keys::SANDBOX) == attach.sandbox
-                };
-                let wrong = state.ports_where(|interface| {
-                    !is_right(interface)
-                        && (interface.name == host
-                            || id(interface, keys::IFACE_ID) == attach.iface_id
-                            || is_gone(interface))
-                });
-                let right = state.ports_where(is_right);
-                Ok(Some((
-                    bridge.uuid(),
-                    right
-                        .first()
-                        .and_then(|port| port.interfaces.first().copied()),
-                    wrong.into_iter().cloned().collect::<Vec<Port>>(),
-                )))
-            },
-            |_| "none".to_owned(),
-        )
-        .await?;
+    let bridge = |state: &State| Some(state.integration_bridge()?.uuid());
+    let bridge = ovsdb.wait_for(Awaited::Bridge, bridge).await?;
+    let id =
+        |interface: &Interface, key| interface.external_ids.get(key).cloned().unwrap_or_default();
+    let is_right = |interface: &Interface| {
+        interface.name == host
+            && id(interface, keys::IFACE_ID) == attach.iface_id
+            && id(interface, keys::IFACE_ID_VER) == attach.uid
+            && id(interface, keys::SANDBOX) == attach.sandbox
+    };
+    let wrong = ovsdb.state().ports_where(|interface| {
+        !is_right(interface)
+            && (interface.name == host
+                || id(interface, keys::IFACE_ID) == attach.iface_id
+                || is_gone(interface))
+    });
+    let right = ovsdb.state().ports_where(is_right);
+    let right = right.first().and_then(|it| it.interfaces.first().copied());
     let mut operations = Vec::new();
     if !wrong.is_empty() {
         operations.extend(ovs::remove_ports(bridge, &wrong));
@@ -303,17 +259,9 @@ pub(crate) async fn ensure_port(
         Some(uuid) => uuid,
         None => {
             let interface = new_interface(attach, host);
-            let port = new_port(host, interface.uuid());
-            operations.extend([
-                interface.insert(),
-                port.insert(),
-                ovs::add_port(bridge, port.uuid()),
-            ]);
-            operations.extend(bandwidth::impose(
-                &attach.bandwidth,
-                &port,
-                interface.uuid(),
-            ));
+            let (port, insertion) = ovs::add_port(bridge, &interface);
+            operations.extend(insertion);
+            operations.extend(bandwidth::impose(&attach.bandwidth, &port, interface.uuid));
             interface.uuid()
         }
     };
@@ -328,7 +276,7 @@ pub(crate) async fn ensure_port(
                         other.uuid() != interface
                             && other.external_ids.get(keys::IFACE_ID) == Some(&attach.iface_id)
                     };
-                    let older = || state.ports_where(is_older).into_iter().cloned().collect();
+                    let older = || state.ports_where(is_older);
                     Ok(state.interfaces.contains_key(&interface).then(older))
                 },
                 |_| "no row".to_owned(),
@@ -337,7 +285,6 @@ pub(crate) async fn ensure_port(
         // Another call may have added a port since the first look. Rows that appear together with
         // this call's row are older than it, so of two concurrent calls the later one keeps its
         // port.
-        let older: Vec<Port> = older;
         if !older.is_empty() {
             ovsdb.transact(ovs::remove_ports(bridge, &older)).await?;
         }
@@ -363,15 +310,6 @@ fn new_interface(attach: &Attach, host: &str) -> Interface {
             .map(|(key, value)| (key.to_owned(), value.clone()))
             .collect(),
         ..Interface::default()
-    }
-}
-
-fn new_port(host: &str, interface: Uuid) -> Port {
-    Port {
-        uuid: Uuid::new_v4(),
-        name: host.to_owned(),
-        interfaces: vec![interface],
-        ..Port::default()
     }
 }
 
@@ -532,6 +470,14 @@ impl Created {
             tracing::warn!(error = %error.with_causes(), "veth pair not removed after a failed attachment");
         }
     }
+}
+
+/// Calls [`Netns::open`] and converts the error.
+pub(crate) fn open_netns(path: &Path) -> Result<Netns, Error> {
+    Netns::open(path).map_err(|source| Error::Namespace {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 pub(crate) async fn enter<T, F>(

@@ -9,11 +9,10 @@ use weft_schema::{keys, vswitch::Interface};
 
 use crate::{
     Answer, Error,
-    attach::{describe, enter},
+    attach::{describe, enter, open_netns},
     error::Awaited,
     host_interface::{host_interface_name, is_of},
     link::{Link, Mac, RouteEntry, open_links},
-    netns::Netns,
     ovs::LocalOvsdb,
 };
 
@@ -58,8 +57,8 @@ pub async fn check(check: &Check) -> Result<(), Error> {
             && interface.external_ids.get(keys::IFACE_ID) == Some(&check.iface_id)
     };
     let find = |state: &crate::ovs::State| {
-        let port = state.ports_where(own).first().copied()?;
-        port.interfaces.first().copied()
+        let ports = state.ports_where(own);
+        ports.first()?.interfaces.first().copied()
     };
     // Wait, because a port has no flows for a moment after a restart of the controller or the
     // switch.
@@ -94,42 +93,35 @@ pub async fn check(check: &Check) -> Result<(), Error> {
         let found = "down or missing".to_owned();
         return Err(differs("node's end", format!("{host} up"), found));
     }
-    let netns = Netns::open(&check.netns).map_err(|source| Error::Namespace {
-        path: check.netns.clone(),
-        source,
-    })?;
+    let netns = open_netns(&check.netns)?;
     let name = check.interface.clone();
     let found = enter(&netns, async move || Found::read(&name).await).await?;
-    let Some(Found {
-        link,
-        addresses,
-        routes,
-    }) = found
-    else {
+    let Some(pod) = found else {
         let expected = format!("an interface {}", check.interface);
         return Err(differs("pod's end", expected, "none".to_owned()));
     };
-    if !link.is_up {
+    if !pod.link.is_up {
         return Err(differs("state", "up".to_owned(), "down".to_owned()));
     }
     if let Some(mac) = check.mac
-        && link.mac != Some(mac)
+        && pod.link.mac != Some(mac)
     {
-        let found = link
+        let found = pod
+            .link
             .mac
             .map_or_else(|| "none".to_owned(), |mac| mac.to_string());
         return Err(differs("Ethernet address", mac.to_string(), found));
     }
     for address in &check.addresses {
-        if !addresses.contains(address) {
-            let found = format!("{addresses:?}");
+        if !pod.addresses.contains(address) {
+            let found = format!("{:?}", pod.addresses);
             return Err(differs("address", address.to_string(), found));
         }
     }
     for gateway in &check.default_routes {
         let is_expected = |route: &RouteEntry| route.is_default() && route.via == Some(*gateway);
-        if !routes.iter().any(is_expected) {
-            let found = routes.iter().filter(|route| route.is_default()).count();
+        if !pod.routes.iter().any(is_expected) {
+            let found = pod.routes.iter().filter(|route| route.is_default()).count();
             let found = format!("{found} other default routes through this interface");
             let expected = format!("through {gateway}");
             return Err(differs("default route", expected, found));

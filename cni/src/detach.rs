@@ -113,26 +113,12 @@ pub async fn collect(collect: &Collect) -> Result<Vec<String>, Vec<Error>> {
 /// `ovs-vswitchd` has released their devices.
 pub(crate) async fn remove_ports(
     ovsdb: &mut LocalOvsdb,
-    mut is_wanted: impl FnMut(&Interface) -> bool,
+    is_wanted: impl FnMut(&Interface) -> bool,
 ) -> Result<Vec<Port>, Error> {
-    let found = ovsdb
-        .wait(
-            Awaited::Root,
-            |state| {
-                let Some(root) = state.open_vswitch() else {
-                    return Ok(None);
-                };
-                let ports = state.ports_where(&mut is_wanted);
-                let ports: Vec<Port> = ports.into_iter().cloned().collect();
-                let bridge = state.integration_bridge();
-                Ok(Some(
-                    bridge.map(|bridge| (root.clone(), bridge.uuid(), ports)),
-                ))
-            },
-            |_| "none".to_owned(),
-        )
-        .await?;
-    let Some((root, bridge, ports)) = found.filter(|(_, _, ports)| !ports.is_empty()) else {
+    let root = ovsdb.root().await?;
+    let bridge = ovsdb.state().integration_bridge().map(|it| it.uuid());
+    let ports = ovsdb.state().ports_where(is_wanted);
+    let Some(bridge) = bridge.filter(|_| !ports.is_empty()) else {
         return Ok(Vec::new());
     };
     let mut operations = ovs::remove_ports(bridge, &ports);

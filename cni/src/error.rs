@@ -221,17 +221,22 @@ impl Error {
     }
 }
 
-/// Converts an error of rtnetlink. Keeps the errno.
+/// Converts the error of a request about an interface. `action` names the request as a noun.
+pub(crate) fn link_failed(action: impl Into<String>, interface: &str, source: io::Error) -> Error {
+    Error::Link {
+        action: action.into(),
+        interface: interface.to_owned(),
+        source,
+    }
+}
+
+/// Like [`link_failed`], for an error of rtnetlink. Keeps the errno.
 pub(crate) fn link_error(
     action: impl Into<String>,
     interface: &str,
     error: rtnetlink::Error,
 ) -> Error {
-    Error::Link {
-        action: action.into(),
-        interface: interface.to_owned(),
-        source: io_error(error),
-    }
+    link_failed(action, interface, io_error(error))
 }
 
 /// Returns the errno of an rtnetlink error, or else its text.

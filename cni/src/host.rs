@@ -49,7 +49,7 @@ use weft_schema::{host_ports, service};
 
 use crate::{
     Attach, Attached, Detach, Error,
-    attach::{Destinations, attach_with, routes},
+    attach::{Destinations, attach_with, open_netns, routes},
     detach::{detach, remove_ports},
     host_interface::is_gone,
     link::{Detour, Mac, Marked, open_links},
@@ -172,10 +172,7 @@ pub(crate) async fn set_up_host_with(
     if let Err(error) = settings::size_connections(&setup.record) {
         tracing::warn!(error = %error.with_causes(), "the table of connections keeps its size");
     }
-    let netns = Netns::current().map_err(|source| Error::Namespace {
-        path: NETNS.into(),
-        source,
-    })?;
+    let netns = open_netns(NETNS.as_ref())?;
     let what = Attach {
         ovsdb: setup.ovsdb.clone(),
         netns: netns.path().to_owned(),
@@ -197,7 +194,7 @@ pub(crate) async fn set_up_host_with(
     open_links()?
         .set_detour(DIVERTED.table, INTERFACE, &pools)
         .await?;
-    let attached = attach_with(&what, Destinations::Networks(options.routed(setup))).await?;
+    let (attached, _) = attach_with(&what, Destinations::Networks(options.routed(setup))).await?;
     settings::apply_to_interface(INTERFACE, &external)?;
     let everything = [Ipv4Net::default().into(), Ipv6Net::default().into()];
     for (marked, networks) in [(DIVERTED, &external[..]), (STRAYS, &everything)] {

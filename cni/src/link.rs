@@ -23,7 +23,7 @@ use rtnetlink::{
     AddressMessageBuilder, Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth,
     RouteMessageBuilder, new_connection,
     packet_route::{
-        address::{AddressAttribute, AddressFlags, AddressScope},
+        address::{AddressAttribute, AddressFlags, AddressMessage, AddressScope},
         link::{InfoData, InfoVeth, LinkAttribute, LinkFlags, LinkMessage},
         route::{RouteFlags, RouteMessage},
     },
@@ -32,7 +32,7 @@ use tokio::task::JoinHandle;
 
 use crate::{
     Error,
-    error::{io_error, link_error},
+    error::{io_error, link_error, link_failed},
     netns::Netns,
 };
 
@@ -109,11 +109,7 @@ impl Drop for Links {
 
 /// Calls [`Links::open`] and converts the error.
 pub(crate) fn open_links() -> Result<Links, Error> {
-    Links::open().map_err(|source| Error::Link {
-        action: "rtnetlink".to_owned(),
-        interface: "*".to_owned(),
-        source,
-    })
+    Links::open().map_err(|source| link_failed("rtnetlink", "*", source))
 }
 
 impl Links {
@@ -159,13 +155,14 @@ impl Links {
         }
     }
 
+    /// Like [`Links::find`], for an interface that must exist.
+    async fn get(&self, name: &str) -> Result<Link, Error> {
+        let missing = || link_failed("lookup", name, io::ErrorKind::NotFound.into());
+        self.find(name).await?.ok_or_else(missing)
+    }
+
     async fn index(&self, name: &str) -> Result<u32, Error> {
-        let found = self.find(name).await?;
-        found.map(|link| link.index).ok_or_else(|| Error::Link {
-            action: "lookup".to_owned(),
-            interface: name.to_owned(),
-            source: io::ErrorKind::NotFound.into(),
-        })
+        Ok(self.get(name).await?.index)
     }
 
     /// Creates a veth pair: `name` here, `peer` in another namespace, both with this MTU.
@@ -186,12 +183,8 @@ impl Links {
             .mtu(mtu)
             .set_info_data(InfoData::Veth(InfoVeth::Peer(peer_message)))
             .build();
-        self.handle
-            .link()
-            .add(message)
-            .execute()
+        self.create("creation of the veth pair", name, message)
             .await
-            .map_err(|error| link_error("creation of the veth pair", name, error))
     }
 
     /// Creates a Linux bridge without multicast snooping, and brings it up.
@@ -204,12 +197,12 @@ impl Links {
             .mtu(mtu)
             .up()
             .build();
-        self.handle
-            .link()
-            .add(message)
-            .execute()
-            .await
-            .map_err(|error| link_error("creation of the bridge", name, error))
+        self.create("creation of the bridge", name, message).await
+    }
+
+    async fn create(&self, action: &str, name: &str, message: LinkMessage) -> Result<(), Error> {
+        let created = self.handle.link().add(message).execute().await;
+        created.map_err(|error| link_error(action, name, error))
     }
 
     /// Adds an interface to a bridge.
@@ -269,14 +262,14 @@ impl Links {
     /// # Errors
     /// The kernel's error.
     pub async fn set_mac(&self, name: &str, mac: Mac) -> Result<(), Error> {
+        let link = self.get(name).await?;
         // Even for the same address, the kernel forgets all neighbours, also the permanent ones.
-        if self.find(name).await?.is_some_and(|it| it.mac == Some(mac)) {
+        if link.mac == Some(mac) {
             return Ok(());
         }
-        self.set(name, &format!("Ethernet address {mac}"), |message| {
-            message.address(mac.0.to_vec())
-        })
-        .await
+        let message = LinkUnspec::new_with_index(link.index).address(mac.0.to_vec());
+        let action = format!("Ethernet address {mac}");
+        self.change(&action, name, message.build()).await
     }
 
     /// Lets an interface receive all multicast, or only that of its groups. Returns whether that
@@ -292,8 +285,7 @@ impl Links {
         let mut message = LinkUnspec::new_with_index(found.header.index).build();
         message.header.change_mask = flag;
         message.header.flags.set(flag, is_on);
-        let changed = self.handle.link().set(message).execute().await;
-        changed.map_err(|error| link_error("allmulticast", name, error))?;
+        self.change("allmulticast", name, message).await?;
         Ok(true)
     }
 
@@ -305,12 +297,12 @@ impl Links {
     ) -> Result<(), Error> {
         let index = self.index(name).await?;
         let message = change(LinkUnspec::new_with_index(index)).build();
-        self.handle
-            .link()
-            .set(message)
-            .execute()
-            .await
-            .map_err(|error| link_error(action, name, error))
+        self.change(action, name, message).await
+    }
+
+    async fn change(&self, action: &str, name: &str, message: LinkMessage) -> Result<(), Error> {
+        let changed = self.handle.link().set(message).execute().await;
+        changed.map_err(|error| link_error(action, name, error))
     }
 
     /// Returns the addresses of all interfaces, including link-local ones, each with the
@@ -319,36 +311,10 @@ impl Links {
     /// # Errors
     /// The kernel's error.
     pub async fn addresses(&self) -> Result<Vec<(u32, IpNet)>, Error> {
-        let messages: Vec<_> = self
-            .handle
-            .address()
-            .get()
-            .execute()
-            .try_collect()
-            .await
-            .map_err(|error| link_error("list of addresses", "*", error))?;
-        Ok(messages
-            .iter()
-            .filter_map(|message| {
-                // The interface's own address is IFA_LOCAL in IPv4, and IFA_ADDRESS in IPv6.
-                let local = message
-                    .attributes
-                    .iter()
-                    .find_map(|attribute| match attribute {
-                        AddressAttribute::Local(address) => Some(*address),
-                        _ => None,
-                    });
-                let address = message
-                    .attributes
-                    .iter()
-                    .find_map(|attribute| match attribute {
-                        AddressAttribute::Address(address) => Some(*address),
-                        _ => None,
-                    });
-                let network = IpNet::new(local.or(address)?, message.header.prefix_len).ok()?;
-                Some((message.header.index, network))
-            })
-            .collect())
+        let messages = self.handle.address().get().execute().try_collect().await;
+        let messages: Vec<AddressMessage> =
+            messages.map_err(|error| link_error("list of addresses", "*", error))?;
+        Ok(messages.iter().filter_map(own_address).collect())
     }
 
     /// Sets the addresses of an interface. Removes all others, except loopback and link-local IPv6
@@ -418,15 +384,25 @@ impl Links {
         reach: Reach,
     ) -> Result<(), Error> {
         let index = self.index(name).await?;
-        let message = default_route(index, gateway, reach);
-        self.handle
-            .route()
-            .add(message)
-            .replace()
-            .execute()
-            .await
-            .map_err(|error| link_error(format!("default route through {gateway}"), name, error))
+        let action = format!("default route through {gateway}");
+        let route = default_route(index, gateway, reach);
+        self.replace_route(&action, name, route).await
     }
+}
+
+/// Returns the index of an interface, and its own address: IFA_LOCAL in IPv4, and IFA_ADDRESS in
+/// IPv6.
+fn own_address(message: &AddressMessage) -> Option<(u32, IpNet)> {
+    let (mut local, mut address) = (None, None);
+    for attribute in &message.attributes {
+        match attribute {
+            AddressAttribute::Local(it) => local = Some(*it),
+            AddressAttribute::Address(it) => address = Some(*it),
+            _ => {}
+        }
+    }
+    let network = IpNet::new(local.or(address)?, message.header.prefix_len).ok()?;
+    Some((message.header.index, network))
 }
 
 /// Returns a default route in the main table.
@@ -489,11 +465,9 @@ impl Link {
 pub fn set_ipv6_setting(interface: &str, setting: &str, value: &str) -> Result<(), Error> {
     let path = format!("/proc/sys/net/ipv6/conf/{interface}/{setting}");
     match fs::write(&path, value) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::Link {
-            action: format!("{path} = {value}"),
-            interface: interface.to_owned(),
-            source: error,
-        }),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(link_failed(format!("{path} = {value}"), interface, error))
+        }
         _ => Ok(()),
     }
 }

@@ -12,8 +12,8 @@ use std::{
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 use weft_ovsdb::{
-    Atom, Condition, ConnectOptions, Connection, Datum, Event, Monitor, MonitorTable, Mutation,
-    Mutator, Operation, OperationResult, Remote, Row, RowChange,
+    Condition, ConnectOptions, Connection, Datum, Event, Monitor, MonitorTable, Mutation, Mutator,
+    Operation, OperationResult, Remote, Row, RowChange,
 };
 use weft_schema::{
     Table, keys,
@@ -81,15 +81,38 @@ impl LocalOvsdb {
                         Some(_) => (awaited, describe(&self.state)),
                         None => (Awaited::Connection, "no connection".to_owned()),
                     };
-                    return Err(Error::Timeout {
-                        path: self.path.clone(),
-                        waited: self.started.elapsed(),
-                        awaited,
-                        seen,
-                    });
+                    return Err(self.timed_out(awaited, seen));
                 }
             }
         }
+    }
+
+    /// Like [`Self::wait`], for something that is only missing or present.
+    pub(crate) async fn wait_for<T>(
+        &mut self,
+        awaited: Awaited,
+        look: impl Fn(&State) -> Option<T>,
+    ) -> Result<T, Error> {
+        self.wait(awaited, |state| Ok(look(state)), |_| "none".to_owned())
+            .await
+    }
+
+    /// Waits for the row of `Open_vSwitch`.
+    pub(crate) async fn root(&mut self) -> Result<OpenVSwitch, Error> {
+        let root = |state: &State| state.open_vswitch().cloned();
+        self.wait_for(Awaited::Root, root).await
+    }
+
+    /// Waits for the integration bridge.
+    pub(crate) async fn bridge(&mut self) -> Result<Bridge, Error> {
+        let bridge = |state: &State| Ok(state.integration_bridge().cloned());
+        let count = |state: &State| format!("{} bridges", state.bridges.len());
+        self.wait(Awaited::Bridge, bridge, count).await
+    }
+
+    /// Returns the tables as the last wait has left them.
+    pub(crate) fn state(&self) -> &State {
+        &self.state
     }
 
     /// Like [`Self::wait`], but only receives this row of `T`. While many pods start or stop, each
@@ -118,17 +141,22 @@ impl LocalOvsdb {
         operations: Vec<Operation>,
     ) -> Result<Vec<OperationResult>, Error> {
         match timeout_at(self.deadline, self.connection.transact(operations)).await {
-            Ok(Ok(results)) => Ok(results),
-            Ok(Err(source)) => Err(Error::Ovsdb {
-                path: self.path.clone(),
-                source,
-            }),
-            Err(_) => Err(Error::Timeout {
-                path: self.path.clone(),
-                waited: self.started.elapsed(),
-                awaited: Awaited::Transaction,
-                seen: "no answer".to_owned(),
-            }),
+            Ok(results) => results.map_err(|source| self.failed(source)),
+            Err(_) => Err(self.timed_out(Awaited::Transaction, "no answer".to_owned())),
+        }
+    }
+
+    fn failed(&self, source: weft_ovsdb::Error) -> Error {
+        let path = self.path.clone();
+        Error::Ovsdb { path, source }
+    }
+
+    fn timed_out(&self, awaited: Awaited, seen: String) -> Error {
+        Error::Timeout {
+            path: self.path.clone(),
+            waited: self.started.elapsed(),
+            awaited,
+            seen,
         }
     }
 
@@ -142,12 +170,7 @@ impl LocalOvsdb {
                 }
                 // The connection retries by itself.
                 Err(weft_ovsdb::Error::Disconnected { .. }) => return Ok(()),
-                Err(source) => {
-                    return Err(Error::Ovsdb {
-                        path: self.path.clone(),
-                        source,
-                    });
-                }
+                Err(source) => return Err(self.failed(source)),
             },
         };
         match event {
@@ -183,7 +206,7 @@ impl State {
     }
 
     /// Returns the ports of the integration bridge with an interface that `wanted` accepts.
-    pub(crate) fn ports_where(&self, mut wanted: impl FnMut(&Interface) -> bool) -> Vec<&Port> {
+    pub(crate) fn ports_where(&self, mut wanted: impl FnMut(&Interface) -> bool) -> Vec<Port> {
         let Some(bridge) = self.integration_bridge() else {
             return Vec::new();
         };
@@ -194,7 +217,7 @@ impl State {
                 .filter_map(|uuid| self.interfaces.get(uuid))
                 .any(&mut wanted)
         };
-        ports.filter(|port| holds(port)).collect()
+        ports.filter(|port| holds(port)).cloned().collect()
     }
 
     fn apply(&mut self, rows: &[RowChange]) {
@@ -210,22 +233,24 @@ impl State {
 /// Returns the operations that remove ports from a bridge, with their bandwidth limits. OVSDB then
 /// deletes the unused rows.
 pub(crate) fn remove_ports(bridge: Uuid, ports: &[Port]) -> Vec<Operation> {
-    let uuids: Vec<Uuid> = ports.iter().map(Port::uuid).collect();
+    let uuids: Datum = ports.iter().map(Port::uuid).collect();
     let unlimited = ports.iter().flat_map(bandwidth::lift);
-    unlimited
-        .chain([mutate(
-            Bridge::NAME,
-            bridge,
-            "ports",
-            Mutator::Delete,
-            &uuids,
-        )])
-        .collect()
+    let removal = mutate_ports(bridge, Mutator::Delete, uuids);
+    unlimited.chain([removal]).collect()
 }
 
-/// Returns the operation that adds a port to a bridge.
-pub(crate) fn add_port(bridge: Uuid, port: Uuid) -> Operation {
-    mutate(Bridge::NAME, bridge, "ports", Mutator::Insert, &[port])
+/// Returns a new port with this interface and its name, and the operations that add both to a
+/// bridge.
+pub(crate) fn add_port(bridge: Uuid, interface: &Interface) -> (Port, [Operation; 3]) {
+    let port = Port {
+        uuid: Uuid::new_v4(),
+        name: interface.name.clone(),
+        interfaces: vec![interface.uuid],
+        ..Port::default()
+    };
+    let listing = mutate_ports(bridge, Mutator::Insert, Datum::scalar(port.uuid));
+    let operations = [interface.insert(), port.insert(), listing];
+    (port, operations)
 }
 
 /// Returns the operations that increment `next_cfg` and read its new value. `ovs-vswitchd` has
@@ -233,11 +258,7 @@ pub(crate) fn add_port(bridge: Uuid, port: Uuid) -> Operation {
 /// the value is only known from the result.
 pub(crate) fn raise_generation(open_vswitch: &OpenVSwitch) -> [Operation; 2] {
     let conditions = || vec![Condition::uuid(open_vswitch.uuid())];
-    let raise = Mutation {
-        column: "next_cfg".into(),
-        mutator: Mutator::Add,
-        value: Datum::scalar(Atom::from(1i64)),
-    };
+    let raise = Mutation::new("next_cfg", Mutator::Add, 1_i64);
     [
         Operation::Mutate {
             table: OpenVSwitch::NAME.into(),
@@ -260,15 +281,11 @@ pub(crate) fn generation(results: &[OperationResult]) -> Option<i64> {
     rows.first()?.1.get("next_cfg")?.as_i64()
 }
 
-fn mutate(table: &str, row: Uuid, column: &str, mutator: Mutator, uuids: &[Uuid]) -> Operation {
+fn mutate_ports(bridge: Uuid, mutator: Mutator, ports: Datum) -> Operation {
     Operation::Mutate {
-        table: table.into(),
-        conditions: vec![Condition::uuid(row)],
-        mutations: vec![Mutation {
-            column: column.into(),
-            mutator,
-            value: Datum::Set(uuids.iter().map(|uuid| Atom::from(*uuid)).collect()),
-        }],
+        table: Bridge::NAME.into(),
+        conditions: vec![Condition::uuid(bridge)],
+        mutations: vec![Mutation::new("ports", mutator, ports)],
     }
 }
 

@@ -178,15 +178,12 @@ async fn add(attachment: &Attachment, configuration: &Configuration) -> Result<V
 /// its network namespace cannot be used.
 fn refuse_taken_name(attachment: &Attachment) -> Result<(), Failure> {
     let path = attachment.netns()?;
+    let unusable = |code: Code, problem: &str| {
+        Failure::new(code, format!("CNI_NETNS={}: {problem}", path.display()))
+    };
     let netns = Netns::open(path).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => Failure::new(
-            Code::UnknownContainer,
-            format!("CNI_NETNS={}: there is no such file", path.display()),
-        ),
-        _ => Failure::new(
-            Code::Environment,
-            format!("CNI_NETNS={}: {error}", path.display()),
-        ),
+        io::ErrorKind::NotFound => unusable(Code::UnknownContainer, "there is no such file"),
+        _ => unusable(Code::Environment, &error.to_string()),
     })?;
     let is_own = Netns::current().is_ok_and(|own| own.is(&netns));
     if is_own && !attachment.may_be_host {
@@ -201,13 +198,8 @@ fn refuse_taken_name(attachment: &Attachment) -> Result<(), Failure> {
     let name = attachment.interface.as_str();
     let is_there = netns.run(|| nix::net::if_::if_nametoindex(name).is_ok());
     let is_there = is_there.map_err(|error| {
-        Failure::new(
-            Code::Environment,
-            format!(
-                "CNI_NETNS={}: not a network namespace: {error}",
-                path.display()
-            ),
-        )
+        let problem = format!("not a network namespace: {error}");
+        unusable(Code::Environment, &problem)
     })?;
     // Multus calls ADD again for a secondary interface, which was attached together with the first
     // one.

@@ -6,7 +6,7 @@
 use weft_schema::Table;
 use weft_schema::internal::PROBLEM_PREFIX;
 
-use crate::{Error, error::Awaited, ovs::LocalOvsdb};
+use crate::{Error, ovs::LocalOvsdb};
 
 /// Records the problem of a topic: a sentence with the remedy. `None` removes the record.
 pub(crate) async fn report(
@@ -26,9 +26,7 @@ pub(crate) async fn set_external_id(
     key: &str,
     value: Option<String>,
 ) -> Result<(), Error> {
-    let root = |state: &crate::ovs::State| Ok(state.open_vswitch().cloned());
-    let old = ovsdb.wait(Awaited::Root, root, |_| "none".to_owned());
-    let old = old.await?;
+    let old = ovsdb.root().await?;
     let mut new = old.clone();
     new.external_ids.remove(key);
     new.external_ids

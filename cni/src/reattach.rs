@@ -36,13 +36,8 @@ use crate::{
 /// address in a pod's status is known.
 pub(crate) async fn record_ports(ovsdb: &Path, patience: Duration) -> Result<(), Error> {
     let mut ovsdb = LocalOvsdb::new(ovsdb, patience);
-    let pods = ovsdb
-        .wait(
-            Awaited::Root,
-            |state| Ok(state.open_vswitch().map(|_| pods(state))),
-            |_| "none".to_owned(),
-        )
-        .await?;
+    ovsdb.root().await?;
+    let pods = pods(ovsdb.state());
     let limited = ovsdb.transact(limited_ports()).await?;
     let limited = names(&limited);
     let links = open_links()?;
@@ -67,17 +62,8 @@ pub(crate) async fn attach_again(ovsdb: &Path, patience: Duration) -> Result<Vec
         return Ok(attached);
     }
     let mut ovsdb = LocalOvsdb::new(ovsdb, patience);
-    let datapath = ovsdb
-        .wait(
-            Awaited::Bridge,
-            |state| {
-                Ok(state
-                    .integration_bridge()
-                    .map(|it| it.datapath_type.clone()))
-            },
-            |_| "none".to_owned(),
-        )
-        .await?;
+    let datapath = |state: &State| Some(state.integration_bridge()?.datapath_type.clone());
+    let datapath = ovsdb.wait_for(Awaited::Bridge, datapath).await?;
     for (name, pod) in pods {
         // The userspace datapath needs pods that compute checksums, which is a setting in the pod.
         if pod.datapath != datapath {
@@ -165,25 +151,16 @@ fn pods(state: &State) -> Vec<(String, String)> {
 
 /// Selects the interfaces and ports with a bandwidth limit.
 fn limited_ports() -> Vec<Operation> {
-    let select = |table: &str, column: &str, condition: Condition| Operation::Select {
+    let select = |table: &str, condition: Condition| Operation::Select {
         table: table.into(),
-        conditions: vec![Condition {
-            column: column.into(),
-            ..condition
-        }],
+        conditions: vec![condition],
         columns: Some(vec!["name".into()]),
     };
+    let policed = Condition::new("ingress_policing_rate", Function::Greater, 0_i64);
+    let shaped = Condition::new("qos", Function::NotEqual, Set::new());
     vec![
-        select(
-            Policing::NAME,
-            "ingress_policing_rate",
-            Condition::new("", Function::Greater, 0_i64),
-        ),
-        select(
-            Shaping::NAME,
-            "qos",
-            Condition::new("", Function::NotEqual, Set::new()),
-        ),
+        select(Policing::NAME, policed),
+        select(Shaping::NAME, shaped),
     ]
 }
 

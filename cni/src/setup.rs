@@ -12,8 +12,7 @@ use weft_schema::{Table, keys};
 
 use crate::{
     Error,
-    error::Awaited,
-    link::{Link, Links},
+    link::{Link, open_links},
     ovs::LocalOvsdb,
 };
 
@@ -45,13 +44,7 @@ pub async fn setup(setup: &Setup) -> Result<(), Error> {
     let interface = uplink(setup.encap_ip).await?.mtu;
     let mtu = setup.mtu.map_or(interface, |mtu| interface.min(mtu.into()));
     let mut ovsdb = LocalOvsdb::new(&setup.ovsdb, setup.patience);
-    let old = ovsdb
-        .wait(
-            Awaited::Root,
-            |state| Ok(state.open_vswitch().cloned()),
-            |_| "none".to_owned(),
-        )
-        .await?;
+    let old = ovsdb.root().await?;
     let mut new = old.clone();
     let mut put = |key: &str, value: String| new.external_ids.insert(key.to_owned(), value);
     put(keys::SYSTEM_ID, setup.system_id.clone());
@@ -71,21 +64,10 @@ pub async fn setup(setup: &Setup) -> Result<(), Error> {
 
 /// Returns the interface that has the tunnel address.
 pub(crate) async fn uplink(address: IpAddr) -> Result<Link, Error> {
-    let links = Links::open().map_err(|source| Error::Link {
-        action: "rtnetlink".to_owned(),
-        interface: "*".to_owned(),
-        source,
-    })?;
-    let holder = links
-        .addresses()
-        .await?
-        .into_iter()
-        .find(|(_, network)| network.addr() == address);
+    let links = open_links()?;
+    let mut addresses = links.addresses().await?.into_iter();
+    let holder = addresses.find(|(_, network)| network.addr() == address);
     let (index, _) = holder.ok_or(Error::NoSuchAddress { address })?;
-    let link = links
-        .list()
-        .await?
-        .into_iter()
-        .find(|link| link.index == index);
+    let link = links.list().await?.into_iter().find(|it| it.index == index);
     link.ok_or(Error::NoSuchAddress { address })
 }

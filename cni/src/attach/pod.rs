@@ -7,11 +7,10 @@ use std::{net::IpAddr, time::Instant};
 use ipnet::IpNet;
 use weft_schema::secondary::Settings;
 
-use super::{Attach, Attached, Destinations, attach, attach_one, enter, routes};
+use super::{Attach, Attached, Destinations, attach, attach_with, enter, open_netns, routes};
 use crate::{
     Bandwidth, Detach, Error, Limit, detach, host,
     link::{Reach, open_links},
-    netns::Netns,
 };
 
 /// Attaches a pod's first interface and the secondary ones that the controller assigns: all of
@@ -21,7 +20,7 @@ use crate::{
 /// As [`attach()`].
 pub async fn attach_pod(first: &Attach) -> Result<Vec<(String, Attached)>, Error> {
     let began = Instant::now();
-    let (attached, list) = attach_one(first, Destinations::All).await?;
+    let (attached, list) = attach_with(first, Destinations::All).await?;
     let all = attach_secondary(first, attached, &list, began).await;
     if all.is_err() {
         let undo = Detach {
@@ -92,10 +91,7 @@ async fn move_default_routes(
     to: &Attach,
     gateways: Vec<IpAddr>,
 ) -> Result<(), Error> {
-    let netns = Netns::open(&to.netns).map_err(|source| Error::Namespace {
-        path: to.netns.clone(),
-        source,
-    })?;
+    let netns = open_netns(&to.netns)?;
     let kept = routes(
         &attached.addresses,
         &attached.gateways,

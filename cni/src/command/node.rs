@@ -10,9 +10,7 @@ use std::{io, path::Path, time::Duration};
 
 use clap::Parser as _;
 
-use super::{
-    Arguments, Command, FirewallMode, NodeFiles, SetupArguments, UninstallArguments, restore,
-};
+use super::{Arguments, Command, FirewallMode, SetupArguments, UninstallArguments, restore};
 use crate::{
     Awaited, Error, HostSetup, HostUninstall, Setup,
     host::{HostOptions, OldNetwork, set_up_host_with},
@@ -59,14 +57,9 @@ pub(super) async fn restore(root: &Path) -> Result<(), Error> {
 }
 
 async fn run_steps(arguments: SetupArguments) -> Result<(), Error> {
-    let patience = arguments.node_files.patience();
-    let NodeFiles {
-        ovsdb,
-        record,
-        host_root,
-        ..
-    } = arguments.node_files;
-    let root = host_root.as_deref();
+    let files = arguments.node_files;
+    let patience = files.patience();
+    let (ovsdb, record, root) = (files.ovsdb, files.record, files.host_root.as_deref());
     let node = Setup {
         ovsdb: ovsdb.clone(),
         system_id: arguments.node.clone(),
@@ -181,14 +174,9 @@ async fn explain(error: Error, root: Option<&Path>) -> Error {
 
 /// Tries every step, and returns the first error.
 pub(super) async fn uninstall(arguments: UninstallArguments) -> Result<(), Error> {
-    let patience = arguments.node_files.patience();
-    let NodeFiles {
-        ovsdb,
-        record,
-        host_root,
-        ..
-    } = arguments.node_files;
-    let root = host_root.as_deref();
+    let files = arguments.node_files;
+    let patience = files.patience();
+    let (ovsdb, record, root) = (files.ovsdb, files.record, files.host_root.as_deref());
     let forgotten = match root {
         Some(root) => restore::forget(root).await,
         None => Ok(()),

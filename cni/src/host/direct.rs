@@ -89,7 +89,7 @@ impl DirectPath {
         let subnet = addresses.find(|(_, it)| it.addr() == own);
         let (_, subnet) = subnet.ok_or(Error::NoSuchAddress { address: own })?;
         // The name goes into rules, between quotes.
-        let is_usable = |mac: &Mac| *mac != Mac([0; 6]) && !link.name.contains(['"', '\\']);
+        let is_usable = |mac: &Mac| *mac != Mac([0; 6]) && firewall::is_quotable(&link.name);
         let mac = link.mac.filter(is_usable).ok_or_else(|| Error::Firewall {
             what: CREATION,
             message: format!("{} is no Ethernet interface", link.name),
@@ -118,7 +118,7 @@ impl DirectPath {
             );
         }
         for gateway in &self.gateways {
-            let family = if gateway.is_ipv4() { "ip" } else { "ip6" };
+            let family = firewall::family_of(*gateway);
             routed += &format!(
                 "        ether daddr {marker} ether type {family} fwd {family} to {gateway} device \"{name}\"\n"
             );

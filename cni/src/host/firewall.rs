@@ -169,11 +169,7 @@ fn diversion(rules: &Rules<'_>) -> String {
         format!("{protocol} dport != {{ {} }}", kept.join(", "))
     };
     for network in &rules.pools.networks {
-        let family = if network.addr().is_ipv4() {
-            "ip"
-        } else {
-            "ip6"
-        };
+        let family = family_of(network.addr());
         let local = format!("{family} daddr {network} fib daddr type local ct direction original");
         // Pings and neighbour discovery stay with the node. ICMP errors follow their connection.
         let kinds = ["meta l4proto sctp", "ct state related"].map(str::to_owned);
@@ -236,16 +232,23 @@ pub(super) fn is_quotable(name: &str) -> bool {
     !name.contains(['"', '\\'])
 }
 
+/// Returns the name of an address's family in nftables.
+pub(super) fn family_of(address: IpAddr) -> &'static str {
+    if address.is_ipv4() { "ip" } else { "ip6" }
+}
+
+/// Returns the set of those networks that are of a family. `None` if there are none.
+fn set_of(family: &str, networks: &[IpNet]) -> Option<String> {
+    let networks = IpNet::aggregate(&networks.to_vec());
+    let own = networks.iter().filter(|it| family_of(it.addr()) == family);
+    let own = Vec::from_iter(own.map(ToString::to_string));
+    (!own.is_empty()).then(|| format!("{{ {} }}", own.join(", ")))
+}
+
 /// Returns each family that has one of these networks, with the set of its networks.
 pub(super) fn sets(networks: &[IpNet]) -> impl Iterator<Item = (&'static str, String)> {
-    let networks = IpNet::aggregate(&networks.to_vec());
-    FAMILIES.into_iter().filter_map(move |family| {
-        let own = networks
-            .iter()
-            .filter(|it| it.addr().is_ipv4() == (family == "ip"));
-        let own = Vec::from_iter(own.map(ToString::to_string));
-        (!own.is_empty()).then(|| (family, format!("{{ {} }}", own.join(", "))))
-    })
+    let with_set = move |family: &'static str| Some((family, set_of(family, networks)?));
+    FAMILIES.into_iter().filter_map(with_set)
 }
 
 /// Returns the commands that deliver connections to count addresses to this node.

@@ -14,18 +14,14 @@
 
 use std::{io, net::IpAddr};
 
-use futures::TryStreamExt;
 use ipnet::IpNet;
-use rtnetlink::{
-    IpVersion,
-    packet_route::rule::{RuleAction, RuleAttribute, RuleMessage},
-};
+use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 
 use super::{
     Links,
     marked::{is_missing, rule_to},
 };
-use crate::{Error, error::io_error};
+use crate::error::{Error, io_error, link_failed};
 
 /// The packets that take a detour. The default selects none.
 #[derive(Clone, Debug, Default)]
@@ -49,11 +45,8 @@ impl Links {
         for is_ipv4 in [true, false] {
             let wanted = detour.rules(table, through, is_ipv4);
             let replaced = self.replace_rules(table, is_ipv4, &wanted).await;
-            replaced.map_err(|source| Error::Link {
-                action: format!("rules for routing table {table}"),
-                interface: through.to_owned(),
-                source,
-            })?;
+            let action = format!("rules for routing table {table}");
+            replaced.map_err(|source| link_failed(action, through, source))?;
         }
         Ok(())
     }
@@ -67,12 +60,7 @@ impl Links {
         for rule in wanted {
             self.add_rule(rule.clone()).await?;
         }
-        let family = match is_ipv4 {
-            true => IpVersion::V4,
-            false => IpVersion::V6,
-        };
-        let rules = self.handle.rule().get(family).execute().try_collect();
-        let rules: Vec<RuleMessage> = match rules.await.map_err(io_error) {
+        let rules = match self.rules(is_ipv4).await {
             Err(error) if is_missing(&error) => return Ok(()),
             rules => rules?,
         };

@@ -15,18 +15,11 @@
 
 use std::io;
 
-use futures::TryStreamExt;
-use rtnetlink::{
-    IpVersion,
-    packet_route::{
-        route::RouteProtocol,
-        rule::{RuleAttribute, RuleMessage},
-    },
-};
+use rtnetlink::packet_route::{route::RouteProtocol, rule::RuleAttribute};
 
 use super::{
     Links, Marked, Route,
-    marked::{failed_rule, is_missing},
+    marked::failed_rule,
     route::{read, write},
 };
 use crate::{
@@ -60,7 +53,7 @@ impl Links {
         for is_ipv4 in [true, false] {
             let changed = match routes.iter().any(|it| it.via.is_ipv4() == is_ipv4) {
                 true => self.add_rule_of(marked, is_ipv4).await,
-                false => self.remove_rule_of(marked, is_ipv4).await,
+                false => self.remove_rule(marked.rule_for_all(is_ipv4)).await,
             };
             changed.map_err(|error| failed_rule(marked, error))?;
         }
@@ -70,7 +63,7 @@ impl Links {
     /// Removes the rules of [`Links::divert`]. Its routes disappear with the interface.
     pub(crate) async fn remove_diversion(&self, marked: Marked) -> Result<(), Error> {
         for is_ipv4 in [true, false] {
-            let removed = self.remove_rule_of(marked, is_ipv4).await;
+            let removed = self.remove_rule(marked.rule_for_all(is_ipv4)).await;
             removed.map_err(|error| failed_rule(marked, error))?;
         }
         Ok(())
@@ -81,12 +74,7 @@ impl Links {
         if marked.priority > 0 {
             return Ok(());
         }
-        let family = match is_ipv4 {
-            true => IpVersion::V4,
-            false => IpVersion::V6,
-        };
-        let rules = self.handle.rule().get(family).execute().try_collect();
-        let rules: Vec<RuleMessage> = rules.await.map_err(io_error)?;
+        let rules = self.rules(is_ipv4).await?;
         let mut earlier = (rules.into_iter()).take_while(|rule| rule.header.table != marked.table);
         let Some(mut local) = earlier.find(|rule| rule.header.table == LOCAL) else {
             return Ok(());
@@ -103,14 +91,6 @@ impl Links {
         // The kernel removes the first of two equal rules.
         let removed = self.handle.rule().del(local).execute();
         removed.await.map_err(io_error)
-    }
-
-    async fn remove_rule_of(&self, marked: Marked, is_ipv4: bool) -> io::Result<()> {
-        let removed = self.handle.rule().del(marked.rule_for_all(is_ipv4));
-        match removed.execute().await.map_err(io_error) {
-            Err(error) if !is_missing(&error) => Err(error),
-            _ => Ok(()),
-        }
     }
 }
 

@@ -7,6 +7,8 @@
 
 use std::{io, net::IpAddr};
 
+use futures::TryStreamExt;
+use rtnetlink::IpVersion;
 use rtnetlink::packet_route::{
     AddressFamily,
     route::RouteProtocol,
@@ -16,7 +18,7 @@ use rtnetlink::packet_route::{
 use super::{Links, Mac, Reach, default_route};
 use crate::{
     Error,
-    error::{io_error, link_error},
+    error::{io_error, link_error, link_failed},
 };
 
 /// A packet mark, and the routing table of packets that carry it.
@@ -65,18 +67,33 @@ impl Links {
         }
     }
 
+    /// Removes a rule, if it exists.
+    pub(super) async fn remove_rule(&self, rule: RuleMessage) -> io::Result<()> {
+        let removed = self.handle.rule().del(rule).execute().await;
+        match removed.map_err(io_error) {
+            Err(error) if !is_missing(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the rules of an address family, in the order of their evaluation.
+    pub(super) async fn rules(&self, is_ipv4: bool) -> io::Result<Vec<RuleMessage>> {
+        let family = match is_ipv4 {
+            true => IpVersion::V4,
+            false => IpVersion::V6,
+        };
+        let rules = self.handle.rule().get(family).execute().try_collect();
+        rules.await.map_err(io_error)
+    }
+
     /// Removes the rules of [`Links::route_marked`].
     ///
     /// # Errors
     /// The kernel's error.
     pub async fn remove_marked_rules(&self, marked: Marked) -> Result<(), Error> {
         for is_ipv4 in [true, false] {
-            let rule = self.handle.rule().del(marked.rule(is_ipv4));
-            if let Err(error) = rule.execute().await.map_err(io_error)
-                && !is_missing(&error)
-            {
-                return Err(failed_rule(marked, error));
-            }
+            let removed = self.remove_rule(marked.rule(is_ipv4)).await;
+            removed.map_err(|error| failed_rule(marked, error))?;
         }
         Ok(())
     }
@@ -125,9 +142,5 @@ pub(super) fn is_missing(error: &io::Error) -> bool {
 }
 
 pub(super) fn failed_rule(marked: Marked, source: io::Error) -> Error {
-    Error::Link {
-        action: format!("rule for mark {:#x}", marked.mark),
-        interface: "lo".to_owned(),
-        source,
-    }
+    link_failed(format!("rule for mark {:#x}", marked.mark), "lo", source)
 }

@@ -137,12 +137,9 @@ impl Links {
     pub(crate) async fn add_routes(&self, name: &str, routes: &[Route]) -> Result<(), Error> {
         let index = self.index(name).await?;
         for route in routes {
-            let added = self.handle.route().add(write(route, index)).replace();
             let action = format!("route to {} through {}", route.to, route.via);
-            added
-                .execute()
-                .await
-                .map_err(|error| link_error(action, name, error))?;
+            self.replace_route(&action, name, write(route, index))
+                .await?;
         }
         Ok(())
     }
@@ -153,8 +150,19 @@ impl Links {
         route.header.scope = RouteScope::Link;
         let interface = RouteAttribute::Oif(self.index(name).await?);
         route.attributes.push(interface);
+        self.replace_route(&format!("route to {to}"), name, route)
+            .await
+    }
+
+    /// Adds a route, or replaces that to the same network. `action` and `name` are for the error.
+    pub(super) async fn replace_route(
+        &self,
+        action: &str,
+        name: &str,
+        route: RouteMessage,
+    ) -> Result<(), Error> {
         let added = self.handle.route().add(route).replace().execute().await;
-        added.map_err(|error| link_error(format!("route to {to}"), name, error))
+        added.map_err(|error| link_error(action, name, error))
     }
 
     pub(super) async fn static_routes(
@@ -191,17 +199,11 @@ impl Links {
 
 /// Returns `None` for a route without an interface, or with several next hops.
 fn entry(message: &RouteMessage) -> Option<RouteEntry> {
-    let interface = message
-        .attributes
-        .iter()
-        .find_map(|attribute| match attribute {
-            RouteAttribute::Oif(index) => Some(*index),
-            _ => None,
-        })?;
+    let attributes = Attributes::of(message);
     Some(RouteEntry {
         to: network(message)?,
-        via: gateway(message),
-        interface,
+        via: attributes.gateway,
+        interface: attributes.interface?,
     })
 }
 
@@ -212,7 +214,7 @@ pub(super) fn network(message: &RouteMessage) -> Option<IpNet> {
         AddressFamily::Inet6 => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         _ => return None,
     };
-    let to = destination(message).unwrap_or(everything);
+    let to = Attributes::of(message).destination.unwrap_or(everything);
     IpNet::new(to, message.header.destination_prefix_length).ok()
 }
 
@@ -242,24 +244,29 @@ fn free_metric(to: IpNet, others: &[RouteMessage]) -> Option<u32> {
     free.filter(|_| to.addr().is_ipv6())
 }
 
-fn destination(message: &RouteMessage) -> Option<IpAddr> {
-    message
-        .attributes
-        .iter()
-        .find_map(|attribute| match attribute {
-            RouteAttribute::Destination(to) => address(to),
-            _ => None,
-        })
+/// The attributes of a route that this module reads.
+#[derive(Default)]
+struct Attributes {
+    destination: Option<IpAddr>,
+    gateway: Option<IpAddr>,
+    source: Option<IpAddr>,
+    interface: Option<u32>,
 }
 
-fn gateway(message: &RouteMessage) -> Option<IpAddr> {
-    message
-        .attributes
-        .iter()
-        .find_map(|attribute| match attribute {
-            RouteAttribute::Gateway(via) => address(via),
-            _ => None,
-        })
+impl Attributes {
+    fn of(message: &RouteMessage) -> Attributes {
+        let mut found = Attributes::default();
+        for attribute in &message.attributes {
+            match attribute {
+                RouteAttribute::Destination(to) => found.destination = address(to),
+                RouteAttribute::Gateway(via) => found.gateway = address(via),
+                RouteAttribute::PrefSource(source) => found.source = address(source),
+                RouteAttribute::Oif(index) => found.interface = Some(*index),
+                _ => {}
+            }
+        }
+        found
+    }
 }
 
 fn address(address: &RouteAddress) -> Option<IpAddr> {
@@ -272,14 +279,8 @@ fn address(address: &RouteAddress) -> Option<IpAddr> {
 
 /// Returns `None` for a route that [`write`] does not produce.
 pub(super) fn read(message: &RouteMessage) -> Option<Route> {
-    let (to, via) = (network(message)?, gateway(message)?);
-    let source = message
-        .attributes
-        .iter()
-        .find_map(|attribute| match attribute {
-            RouteAttribute::PrefSource(source) => address(source),
-            _ => None,
-        })?;
+    let attributes = Attributes::of(message);
+    let (to, via, source) = (network(message)?, attributes.gateway?, attributes.source?);
     let is_on_link = message.header.flags.contains(RouteFlags::Onlink);
     is_on_link.then_some(Route { to, via, source })
 }

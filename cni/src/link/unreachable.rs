@@ -14,7 +14,7 @@ use super::{
     Links,
     route::{network, to_network},
 };
-use crate::{Error, error::io_error};
+use crate::error::{Error, io_error, link_failed};
 
 impl Links {
     /// Adds the routes for these networks, and removes those for others.
@@ -64,11 +64,7 @@ fn lacks_ipv6(error: &io::Error) -> bool {
 }
 
 fn failed(network: IpNet, source: io::Error) -> Error {
-    Error::Link {
-        action: format!("route \"unreachable {network}\""),
-        interface: "lo".to_owned(),
-        source,
-    }
+    link_failed(format!("route \"unreachable {network}\""), "lo", source)
 }
 
 /// The letters `weft` as a number.

@@ -69,12 +69,7 @@ impl Configuration {
                 format!("the network configuration on standard input is not valid JSON: {error}"),
             )
         })?;
-        let raw: Raw = serde_json::from_value(value).map_err(|error| {
-            Failure::new(
-                Code::InvalidConfiguration,
-                format!("network configuration: {error}"),
-            )
-        })?;
+        let raw: Raw = serde_json::from_value(value).map_err(Failure::of_configuration)?;
         let version = Version::named(&raw.cni_version).ok_or_else(|| {
             let known = Version::ALL.map(Version::as_str).join(", ");
             Failure::new(
@@ -86,17 +81,11 @@ impl Configuration {
             )
         })?;
         if raw.name.is_empty() {
-            return Err(Failure::new(
-                Code::InvalidConfiguration,
-                "network configuration: \"name\" is missing",
-            ));
+            return Err(Failure::of_configuration("\"name\" is missing"));
         }
         let network = |text: &String| {
             text.parse().map_err(|_| {
-                let message = format!(
-                    "network configuration: \"clusterNetworks\": {text:?} is not a network"
-                );
-                Failure::new(Code::InvalidConfiguration, message)
+                Failure::of_configuration(format!("\"clusterNetworks\": {text:?} is not a network"))
             })
         };
         let cluster_networks: Result<_, _> = raw.cluster_networks.iter().map(network).collect();
@@ -150,10 +139,9 @@ impl Configuration {
     /// The runtime passed no list. Treating this as an empty list would detach every pod.
     pub(super) fn valid_attachments(&self) -> Result<Vec<(String, String)>, Failure> {
         let attached = self.attached.as_ref().ok_or_else(|| {
-            Failure::new(
-                Code::InvalidConfiguration,
-                format!("network configuration: \"{VALID_ATTACHMENTS}\" is missing, so unused interfaces cannot be determined"),
-            )
+            Failure::of_configuration(format!(
+                "\"{VALID_ATTACHMENTS}\" is missing, so unused interfaces cannot be determined"
+            ))
         })?;
         let attached = attached.iter().cloned();
         Ok(attached

@@ -59,6 +59,12 @@ impl Failure {
         }
     }
 
+    /// Creates the failure for a missing or invalid value in the network's configuration.
+    pub(super) fn of_configuration(problem: impl fmt::Display) -> Failure {
+        let message = format!("network configuration: {problem}");
+        Failure::new(Code::InvalidConfiguration, message)
+    }
+
     /// Adds details for an administrator of the node.
     pub(super) fn with_details(self, details: impl Into<String>) -> Failure {
         Failure {

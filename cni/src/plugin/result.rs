@@ -12,10 +12,7 @@ use ipnet::IpNet;
 use serde_json::{Map, Value, json};
 
 use super::{
-    command::Attachment,
-    configuration::Configuration,
-    failure::{Code, Failure},
-    version::Version,
+    command::Attachment, configuration::Configuration, failure::Failure, version::Version,
 };
 use crate::{Attached, link::Mac};
 
@@ -92,12 +89,7 @@ pub(super) fn expected(
     attachment: &Attachment,
     configuration: &Configuration,
 ) -> Result<Expected, Failure> {
-    let wrong = |what: &str| {
-        Failure::new(
-            Code::InvalidConfiguration,
-            format!("network configuration: \"prevResult\" {what}"),
-        )
-    };
+    let wrong = |what: &str| Failure::of_configuration(format!("\"prevResult\" {what}"));
     let result = configuration
         .previous
         .as_ref()

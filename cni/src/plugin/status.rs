@@ -11,22 +11,13 @@ use super::{
     configuration::Configuration,
     failure::{Code, Failure},
 };
-use crate::{Error, error::Awaited, ovs::LocalOvsdb};
+use crate::{Error, ovs::LocalOvsdb};
 
 /// Returns an error if Open vSwitch does not answer, or the integration bridge does not exist yet.
 pub(super) async fn check(configuration: &Configuration) -> Result<(), Failure> {
     let mut ovsdb = LocalOvsdb::new(&configuration.ovsdb, TIMEOUT);
-    let bridge = ovsdb
-        .wait(
-            Awaited::Root,
-            |state| {
-                let bridge = state.integration_bridge().map(|bridge| bridge.name.clone());
-                Ok(state.open_vswitch().map(|_| bridge))
-            },
-            |_| "none".to_owned(),
-        )
-        .await
-        .map_err(|error| unavailable(&error))?;
+    ovsdb.root().await.map_err(|error| unavailable(&error))?;
+    let bridge = ovsdb.state().integration_bridge().map(|it| it.name.clone());
     let bridge = bridge.ok_or_else(|| {
         Failure::new(
             Code::Unavailable,

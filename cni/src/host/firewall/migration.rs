@@ -18,7 +18,7 @@
 use ipnet::IpNet;
 use weft_schema::service::FORWARDED;
 
-use super::super::INTERFACE;
+use super::{FAMILIES, INTERFACE, set_of};
 
 /// The old network on this node.
 #[derive(Clone, Debug)]
@@ -35,22 +35,15 @@ pub(super) fn text(old: &OldNetwork, own: &[IpNet], services: &[IpNet]) -> Strin
         "add table inet {TABLE}\nadd chain inet {TABLE} sources {{ type nat hook postrouting priority {PRIORITY}; }}\n"
     );
     let uplink = old.uplink.replace('"', "");
-    for (family, is_ipv4) in [("ip", true), ("ip6", false)] {
-        let set = |networks: &[IpNet]| {
-            let mut networks = networks.to_vec();
-            networks.retain(|network| network.addr().is_ipv4() == is_ipv4);
-            let texts = IpNet::aggregate(&networks);
-            let texts: Vec<String> = texts.iter().map(ToString::to_string).collect();
-            (!texts.is_empty()).then(|| format!("{{ {} }}", texts.join(", ")))
-        };
-        let (Some(old), Some(own)) = (set(&old.cidrs), set(own)) else {
+    for family in FAMILIES {
+        let (Some(old), Some(own)) = (set_of(family, &old.cidrs), set_of(family, own)) else {
             continue;
         };
         let keep = format!("snat {family} to {family} saddr");
         let direct = "ct status & dnat == 0";
         let inward = format!("oifname \"{INTERFACE}\" {family} daddr {own}");
         let from_old = format!("{inward} {family} saddr {old}");
-        let by_service = set(services).map(|services| {
+        let by_service = set_of(family, services).map(|services| {
             format!("{from_old} meta mark & {MASQUERADE:#x} == 0 ct original {family} daddr {services} {keep}")
         });
         // Tunnel packets would inherit the mark, and be masqueraded too.

@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
 
-use super::{INTERFACE, TABLE, sets};
+use super::{INTERFACE, TABLE, set_of, sets};
 use crate::link::Detour;
 
 /// Returns the commands that add this to weft's table. The mark `diverted` routes to `weft0`.
@@ -24,15 +24,15 @@ pub(super) fn text(detour: &Detour, diverted: u32) -> String {
     let mut text = String::new();
     for (ip, pools) in sets(&detour.networks) {
         let ttl = if ip == "ip" { "ip ttl" } else { "ip6 hoplimit" };
-        let except = sets(&detour.except).filter(|it| it.0 == ip);
-        let except = String::from_iter(except.map(|(_, set)| format!(" {ip} daddr != {set}")));
+        let except = set_of(ip, &detour.except);
+        let except = except.map_or_else(String::new, |set| format!(" {ip} daddr != {set}"));
         let to_pool = format!("{ip} daddr {pools}{except} ct direction original");
         text += &format!(
             "{rule} returns iifname \"{INTERFACE}\" {to_pool} {ttl} set {first}
 {rule} returns oifname \"{INTERFACE}\" {ttl} {least}-{first} {to_pool} drop\n"
         );
         // Programs that bind their socket to the node's address need the Services too.
-        for (_, own) in sets(&own).filter(|it| it.0 == ip) {
+        if let Some(own) = set_of(ip, &own) {
             text += &format!(
                 "{rule} answers {to_pool} {ip} saddr {own} fib daddr type != local meta mark set {diverted:#x}\n"
             );

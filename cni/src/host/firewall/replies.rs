@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 
 use ipnet::IpNet;
 
-use super::{INTERFACE, TABLE, sets};
+use super::{INTERFACE, TABLE, set_of, sets};
 
 /// Returns the commands that add this to weft's table. Machines in the `pools` are routed to
 /// `weft0` too.
@@ -47,9 +47,9 @@ add chain inet {TABLE} replies {{ type route hook output priority raw; }}\n"
 {rule} replies {udp} oifname != \"{INTERFACE}\" {replace}
 {rule} requests {udp} ct status & confirmed == 0 delete {map} {{ {request} }}"
         );
-        let pools = sets(pools).filter(|it| it.0 == ip);
-        let clients = pools.map(|(_, set)| format!("{ip} saddr {set}"));
-        for clients in clients.chain([format!("iifname \"{INTERFACE}\"")]) {
+        let of_pools = set_of(ip, pools).map(|set| format!("{ip} saddr {set}"));
+        let of_interface = format!("iifname \"{INTERFACE}\"");
+        for clients in of_pools.into_iter().chain([of_interface]) {
             let _ = writeln!(
                 text,
                 "{rule} requests {udp} {clients} {ip} daddr != {join} fib daddr type local socket wildcard 1 update {map} {{ {request} }}"
