@@ -93,10 +93,7 @@ impl Handle {
     }
 
     pub(crate) async fn schema(&self) -> Result<Arc<DatabaseSchema>, Error> {
-        self.ask(Some(self.request_timeout), |reply| Command::Schema {
-            reply,
-        })
-        .await
+        self.ask(|reply| Command::Schema { reply }).await
     }
 
     pub(crate) async fn transact(
@@ -110,16 +107,12 @@ impl Handle {
         // A wait without a timeout waits for ever.
         let waiting = waits.try_fold(Duration::ZERO, |sum, wait| Some(sum.saturating_add(wait?)));
         let timeout = waiting.map(|waiting| waiting.saturating_add(self.request_timeout));
-        self.ask(timeout, |reply| Command::Transact { operations, reply })
+        self.ask_within(timeout, |reply| Command::Transact { operations, reply })
             .await
     }
 
     pub(crate) async fn monitor(&self, tables: Vec<MonitorTable>) -> Result<Arc<Mailbox>, Error> {
-        self.ask(Some(self.request_timeout), |reply| Command::Monitor {
-            tables,
-            reply,
-        })
-        .await
+        self.ask(|reply| Command::Monitor { tables, reply }).await
     }
 
     pub(crate) async fn lock(
@@ -128,24 +121,23 @@ impl Handle {
         mode: LockMode,
     ) -> Result<watch::Receiver<bool>, Error> {
         let name = name.to_owned();
-        self.ask(Some(self.request_timeout), |reply| Command::Lock {
-            name,
-            mode,
-            reply,
-        })
-        .await
+        self.ask(|reply| Command::Lock { name, mode, reply }).await
     }
 
     pub(crate) async fn unlock(&self, name: &str) -> Result<(), Error> {
         let name = name.to_owned();
-        self.ask(Some(self.request_timeout), |reply| Command::Unlock {
-            name,
-            reply,
-        })
-        .await
+        self.ask(|reply| Command::Unlock { name, reply }).await
     }
 
     async fn ask<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<Result<T, Error>>) -> Command,
+    ) -> Result<T, Error> {
+        self.ask_within(Some(self.request_timeout), command).await
+    }
+
+    /// Sends a command, and waits for its answer. `None` waits for ever.
+    async fn ask_within<T>(
         &self,
         timeout: Option<Duration>,
         command: impl FnOnce(oneshot::Sender<Result<T, Error>>) -> Command,

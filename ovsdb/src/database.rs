@@ -125,30 +125,21 @@ impl Database {
         &mut self,
         operations: &[Operation],
     ) -> Result<(Vec<OperationResult>, Option<Committed>), TransactionError> {
-        let refused = |refusal: Refusal, operation| {
-            Err(TransactionError {
-                error: refusal.error.to_owned(),
-                details: refusal.details,
-                operation,
-            })
-        };
         match self.attempt(operations, None, &Context::default()) {
             Attempt::Done { outputs, delta } => {
                 let results = outputs.into_iter().map(Output::into_result).collect();
                 let names = || self.tables.iter().map(|table| table.name.clone()).collect();
-                Ok((
-                    results,
-                    delta.map(|delta| Committed {
-                        delta,
-                        names: names(),
-                    }),
-                ))
+                let committed = delta.map(|delta| Committed {
+                    delta,
+                    names: names(),
+                });
+                Ok((results, committed))
             }
-            Attempt::Failed { outputs, refusal } => refused(refusal, outputs.len()),
-            Attempt::Blocked { operation, .. } => refused(
-                Refusal::new("timed out", "\"wait\" is not satisfied".to_owned()),
-                operation,
-            ),
+            Attempt::Failed { outputs, refusal } => Err(refusal.at(outputs.len())),
+            Attempt::Blocked { operation, .. } => {
+                let details = "\"wait\" is not satisfied".to_owned();
+                Err(Refusal::new("timed out", details).at(operation))
+            }
         }
     }
 

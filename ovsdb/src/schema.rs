@@ -139,30 +139,24 @@ impl ColumnType {
     /// At most one atom.
     pub fn optional(key: BaseType) -> ColumnType {
         ColumnType {
-            key,
-            value: None,
             min: 0,
-            max: Some(1),
+            ..ColumnType::scalar(key)
         }
     }
 
     /// Any number of atoms.
     pub fn set(key: BaseType) -> ColumnType {
         ColumnType {
-            key,
-            value: None,
-            min: 0,
             max: None,
+            ..ColumnType::optional(key)
         }
     }
 
     /// Any number of pairs.
     pub fn map(key: BaseType, value: BaseType) -> ColumnType {
         ColumnType {
-            key,
             value: Some(value),
-            min: 0,
-            max: None,
+            ..ColumnType::set(key)
         }
     }
 

@@ -28,7 +28,7 @@ use tracing::{error, info, warn};
 use crate::database::{Converted, Database};
 use crate::record::{self, Flaw};
 use crate::schema::DatabaseSchema;
-use crate::storage::file::File;
+use crate::storage::file::{File, Medium as _};
 use crate::storage::lock::LockFile;
 use crate::storage::log::Log;
 
@@ -171,14 +171,13 @@ impl Stored {
             Err(source) => return Err(io_error(path, "find it", source)),
         };
         let lock = LockFile::take(&path)?;
-        let stored = match fs::read(&path) {
-            Ok(bytes) => Stored::read(&path, &bytes, schema, compaction, lock, empty)?,
+        match fs::read(&path) {
+            Ok(bytes) => Stored::read(&path, &bytes, schema, compaction, lock, empty),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Stored::create(&path, empty(schema)?, compaction, lock)?
+                Stored::create(&path, empty(schema)?, compaction, lock)
             }
-            Err(source) => return Err(io_error(&path, "read it", source)),
-        };
-        Ok(stored)
+            Err(source) => Err(io_error(&path, "read it", source)),
+        }
     }
 
     /// The rows.
@@ -414,6 +413,12 @@ fn beside(path: &Path, suffix: &str) -> PathBuf {
     name.push(".");
     name.push(suffix);
     PathBuf::from(name)
+}
+
+/// The folder that has a file. `.` for a bare name.
+fn folder_of(path: &Path) -> &Path {
+    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
 }
 
 pub(crate) fn io_error(path: &Path, action: &'static str, source: io::Error) -> StorageError {

@@ -53,7 +53,7 @@ pub(crate) struct Watch {
     tables: BTreeMap<usize, TableWatch>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 struct TableWatch {
     /// Watched columns for each kind of change. `None` if the client does not watch that kind.
     initial: Option<Vec<Arc<str>>>,
@@ -131,14 +131,7 @@ impl Watch {
         let mut watch = Watch::default();
         for (name, requests) in requests {
             let (id, table) = find(database, name)?;
-            let mut of_table = TableWatch {
-                initial: None,
-                insert: None,
-                delete: None,
-                modify: None,
-                is_whole: false,
-                condition: None,
-            };
+            let mut of_table = TableWatch::default();
             let single = std::slice::from_ref(requests);
             for request in requests.as_array().map_or(single, Vec::as_slice) {
                 of_table.add(table, request, has_conditions)?;
@@ -202,14 +195,8 @@ impl Watch {
         RowUpdates::new(key, is_sparse, tables)
     }
 
-    /// Writes `<table-updates>` of a change. Returns false, and writes nothing, if this watch does
-    /// not show the change.
-    pub(crate) fn write_changes(
-        &self,
-        delta: &Delta,
-        notation: Notation,
-        out: &mut Vec<u8>,
-    ) -> bool {
+    /// Writes `<table-updates>` of a change. Writes nothing if this watch does not show the change.
+    pub(crate) fn write_changes(&self, delta: &Delta, notation: Notation, out: &mut Vec<u8>) {
         let start = out.len();
         let mut updates = Updates::new(out);
         for change in &delta.rows {
@@ -225,10 +212,9 @@ impl Watch {
         }
         if updates.is_empty() {
             out.truncate(start);
-            return false;
+        } else {
+            updates.finish();
         }
-        updates.finish();
-        true
     }
 
     /// `<table-updates>` of the rows that new conditions show or hide, as insertions and deletions.
@@ -372,24 +358,11 @@ impl TableWatch {
 
     fn put(&self, table: &Layout, uuid: Uuid, stored: &StoredRow) -> RowChange {
         let columns = self.modify.as_deref().unwrap_or_default();
-        let row = if self.is_whole
-            || stored
-                .row
-                .iter()
-                .all(|(column, _)| columns.contains(column))
-        {
-            stored.row.clone()
-        } else {
-            let watched = stored
-                .row
-                .iter()
-                .filter(|(column, _)| columns.contains(column));
-            Arc::new(
-                watched
-                    .map(|(column, datum)| (column.clone(), datum.clone()))
-                    .collect::<Row>(),
-            )
-        };
+        let is_watched = |column: &str| columns.iter().any(|it| &**it == column);
+        let mut row = stored.row.clone();
+        if !self.is_whole && !row.iter().all(|(column, _)| is_watched(column)) {
+            Arc::make_mut(&mut row).retain(|column, _| is_watched(column));
+        }
         RowChange {
             table: table.name.clone(),
             uuid,
@@ -481,24 +454,13 @@ impl TableWatch {
 
 fn changed_columns(change: &RowDelta, columns: &[Arc<str>]) -> Vec<Arc<str>> {
     let difference = change.difference();
-    let changed: Vec<Arc<str>> = columns
-        .iter()
-        .filter(|column| difference.get(column).is_some())
-        .cloned()
-        .collect();
-    if changed.is_empty() {
-        return changed;
-    }
+    let is_changed = |column: &&Arc<str>| difference.get(column).is_some();
+    let mut changed = Vec::from_iter(columns.iter().filter(is_changed).cloned());
     // Every change sets a new version, so the version alone does not make an update.
+    if !changed.is_empty() {
+        changed.extend(columns.iter().filter(|it| &***it == "_version").cloned());
+    }
     changed
-        .into_iter()
-        .chain(
-            columns
-                .iter()
-                .filter(|column| &***column == "_version")
-                .cloned(),
-        )
-        .collect()
 }
 
 /// A JSON value that a row update holds.

@@ -12,7 +12,7 @@ use std::time::Instant;
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::database::Output;
-use crate::error::{Error, TransactionError};
+use crate::error::Error;
 use crate::mailbox::Mailbox;
 use crate::monitor::MonitorTable;
 use crate::operation::{Operation, OperationResult};
@@ -63,7 +63,7 @@ impl Local {
                 bad: None,
                 read_only: false,
                 bytes: 0,
-                reply: Reply::Local(Some(sender)),
+                reply: Reply::Local(sender),
             };
             core.transact(request, Instant::now())
         };
@@ -131,17 +131,9 @@ impl Drop for Local {
 }
 
 fn finish(outcome: Outcome) -> Result<Vec<OperationResult>, Error> {
+    let outputs = outcome.outputs.into_iter();
     match outcome.refusal {
-        None => Ok(outcome
-            .outputs
-            .into_iter()
-            .map(Output::into_result)
-            .collect()),
-        Some(refusal) => Err(TransactionError {
-            error: refusal.error.to_owned(),
-            details: refusal.details,
-            operation: outcome.outputs.len(),
-        }
-        .into()),
+        None => Ok(outputs.map(Output::into_result).collect()),
+        Some(refusal) => Err(refusal.at(outputs.len()).into()),
     }
 }

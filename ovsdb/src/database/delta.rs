@@ -113,6 +113,12 @@ fn row_difference(table: &Layout, old: &Row, new: &Row) -> Row {
 }
 
 impl Delta {
+    /// Creates the changes of any number of transactions, up to the one with this identity.
+    pub(crate) fn merged(id: Uuid, rows: Vec<RowDelta>) -> Arc<Delta> {
+        let comments = Vec::new();
+        Arc::new(Delta { id, rows, comments })
+    }
+
     /// Merges deltas, oldest first: for each row its first old version and its last new one.
     pub(crate) fn merge<'a>(
         deltas: impl IntoIterator<Item = &'a Arc<Delta>>,
@@ -138,12 +144,7 @@ impl Delta {
         let rows = rows.map(|(key, (first, new))| {
             RowDelta::new(key, first.layout.clone(), first.old.clone(), new.clone())
         });
-        let rows = rows.collect();
-        Some(Arc::new(Delta {
-            id: id?,
-            rows,
-            comments: Vec::new(),
-        }))
+        Some(Delta::merged(id?, rows.collect()))
     }
 }
 
@@ -195,11 +196,7 @@ impl History {
         current: Uuid,
     ) -> Option<Arc<Delta>> {
         if is_wanted(current) {
-            return Some(Arc::new(Delta {
-                id: current,
-                rows: Vec::new(),
-                comments: Vec::new(),
-            }));
+            return Some(Delta::merged(current, Vec::new()));
         }
         let skip = match self
             .deltas

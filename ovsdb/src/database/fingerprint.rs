@@ -86,11 +86,7 @@ impl Fingerprint {
             let new = table.rows.get(&key.1).cloned();
             RowDelta::new(key, table.layout.clone(), old, new)
         });
-        Some(Arc::new(Delta {
-            id: missed.id,
-            rows: rows.collect(),
-            comments: Vec::new(),
-        }))
+        Some(Delta::merged(missed.id, rows.collect()))
     }
 
     /// Returns the hash of a row's counters, or of its other columns.

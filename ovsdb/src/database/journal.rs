@@ -17,7 +17,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::database::transaction::Transaction;
-use crate::database::{Database, Delta, StoredRow, Table};
+use crate::database::{Database, Delta, Refusal, StoredRow, Table};
 use crate::notation;
 use crate::row::Row;
 use crate::schema::{ColumnSchema, DatabaseSchema, TableSchema};
@@ -27,6 +27,12 @@ use crate::value::Datum;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct ReplayError(String);
+
+impl From<Refusal> for ReplayError {
+    fn from(refusal: Refusal) -> ReplayError {
+        ReplayError(format!("{}: {}", refusal.error, refusal.details))
+    }
+}
 
 /// All rows of a database, shared with it, so that they can be written while the database changes.
 #[derive(Debug)]
@@ -129,9 +135,7 @@ impl Database {
                 transaction.write(key, row);
             }
         }
-        transaction
-            .commit()
-            .map_err(|refusal| ReplayError(format!("{}: {}", refusal.error, refusal.details)))?;
+        transaction.commit()?;
         Ok(())
     }
 
@@ -191,9 +195,7 @@ impl Database {
                 transaction.write((id, *uuid), Some(row));
             }
         }
-        transaction
-            .commit()
-            .map_err(|refusal| ReplayError(format!("{}: {}", refusal.error, refusal.details)))?;
+        transaction.commit()?;
         Ok(Converted { database, dropped })
     }
 }

@@ -28,8 +28,7 @@ impl Transaction<'_> {
             if let Some(new) = self.database.table(table).rows.get(uuid)
                 && old.as_ref().is_none_or(|old| old.row != new.row)
             {
-                (rule.check)(&new.row)
-                    .map_err(|reason| Refusal::new("constraint violation", reason))?;
+                (rule.check)(&new.row).map_err(Refusal::constraint)?;
             }
         }
         Ok(())

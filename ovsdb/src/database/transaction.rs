@@ -12,6 +12,7 @@ use crate::database::effort::Effort;
 use crate::database::{
     Database, Defaults, Delta, RowKey, Rule, StoredRow, Table, condition, length, mutation, next_id,
 };
+use crate::error::TransactionError;
 use crate::operation::{Condition, Mutation, Operation, OperationResult, Until};
 use crate::row::Row;
 use crate::value::Datum;
@@ -106,8 +107,8 @@ enum Stop {
     Refused(Refusal),
     /// The selected rows are longer than [`Context::answer_bytes_max`].
     AnswerTooLong,
+    /// A `wait` on this table is not satisfied, and its time is not up.
     Wait {
-        timeout_ms: Option<u64>,
         table: usize,
     },
 }
@@ -164,11 +165,7 @@ impl Database {
                     let refusal = Refusal::answer_too_long(context.answer_bytes_max);
                     return Attempt::Failed { outputs, refusal };
                 }
-                Err(Stop::Wait {
-                    timeout_ms: own,
-                    table,
-                }) => {
-                    let timeout_ms = timeout_ms.or(own);
+                Err(Stop::Wait { table }) => {
                     return Attempt::Blocked {
                         operation: index,
                         timeout_ms,
@@ -278,10 +275,7 @@ impl<'d> Transaction<'d> {
                 }
                 let is_over = timeout_ms.is_some_and(|timeout| context.elapsed_ms >= timeout);
                 if context.can_wait && !is_over {
-                    return Err(Stop::Wait {
-                        timeout_ms: *timeout_ms,
-                        table,
-                    });
+                    return Err(Stop::Wait { table });
                 }
                 let details = if context.elapsed_ms > 0 {
                     format!("\"wait\" timed out after {} ms", context.elapsed_ms)
@@ -590,6 +584,15 @@ fn project(row: &Row, columns: Option<&[Arc<str>]>) -> Row {
 impl Refusal {
     pub(crate) fn new(error: &'static str, details: String) -> Refusal {
         Refusal { error, details }
+    }
+
+    /// Returns the error for a caller. `operation` is the index of the operation that failed.
+    pub(crate) fn at(self, operation: usize) -> TransactionError {
+        TransactionError {
+            error: self.error.to_owned(),
+            details: self.details,
+            operation,
+        }
     }
 
     fn answer_too_long(bytes_max: usize) -> Refusal {

@@ -389,10 +389,7 @@ pub(crate) fn columns_from_json(
 
 fn column_type(name: &str, schema: &TableSchema) -> Result<(Arc<str>, ColumnType), Refusal> {
     if name == "_uuid" || name == "_version" {
-        return Ok((
-            Arc::from(name),
-            ColumnType::scalar(BaseType::new(crate::value::AtomType::Uuid)),
-        ));
+        return Ok((Arc::from(name), ColumnType::scalar(BaseType::uuid())));
     }
     match schema.columns.get_key_value(name) {
         Some((column, column_schema)) => Ok((column.clone(), column_schema.kind.clone())),
@@ -452,11 +449,7 @@ fn optional_string<'a>(
     object: &'a Object<String, Value>,
     name: &str,
 ) -> Result<Option<&'a str>, Refusal> {
-    if object.contains_key(name) {
-        string(object, name).map(Some)
-    } else {
-        Ok(None)
-    }
+    object.get(name).map(|_| string(object, name)).transpose()
 }
 
 fn array<'a>(object: &'a Object<String, Value>, name: &str) -> Result<&'a [Value], Refusal> {

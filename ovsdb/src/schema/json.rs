@@ -123,39 +123,7 @@ fn table_from_json(value: &Value, at: &str) -> Result<TableSchema> {
     }
     let mut indexes = Vec::new();
     for index in array(object, "indexes", at)? {
-        let names = index
-            .as_array()
-            .ok_or_else(|| refuse(at, "an index is not an array of column names"))?;
-        let mut index = Vec::new();
-        let mut seen = BTreeSet::new();
-        for name in names {
-            let name = name
-                .as_str()
-                .ok_or_else(|| refuse(at, "an index is not an array of column names"))?;
-            let (name, column) = columns
-                .get_key_value(name)
-                .map(|(name, column): (&Arc<str>, &ColumnSchema)| (name.clone(), column))
-                .ok_or_else(|| {
-                    refuse(
-                        at,
-                        format!("an index names {name:?}, which is not a column"),
-                    )
-                })?;
-            if column.ephemeral {
-                return Err(refuse(
-                    at,
-                    format!("an index names {name:?}, which is ephemeral"),
-                ));
-            }
-            if !seen.insert(name.clone()) {
-                return Err(refuse(at, format!("an index names {name:?} twice")));
-            }
-            index.push(name);
-        }
-        if index.is_empty() {
-            return Err(refuse(at, "an index names no column"));
-        }
-        indexes.push(index);
+        indexes.push(index_from_json(index, &columns).map_err(|problem| refuse(at, problem))?);
     }
     Ok(TableSchema {
         columns,
@@ -163,6 +131,32 @@ fn table_from_json(value: &Value, at: &str) -> Result<TableSchema> {
         is_root: boolean(object, "isRoot", at)?.unwrap_or(false),
         indexes,
     })
+}
+
+/// Reads the columns of an index. The error is the problem of a [`SchemaError`].
+fn index_from_json(
+    value: &Value,
+    columns: &BTreeMap<Arc<str>, ColumnSchema>,
+) -> std::result::Result<Vec<Arc<str>>, String> {
+    let malformed = "an index is not an array of column names";
+    let (mut index, mut seen) = (Vec::new(), BTreeSet::new());
+    for name in value.as_array().ok_or(malformed)? {
+        let name = name.as_str().ok_or(malformed)?;
+        let Some((name, column)) = columns.get_key_value(name) else {
+            return Err(format!("an index names {name:?}, which is not a column"));
+        };
+        if column.ephemeral {
+            return Err(format!("an index names {name:?}, which is ephemeral"));
+        }
+        if !seen.insert(name) {
+            return Err(format!("an index names {name:?} twice"));
+        }
+        index.push(Arc::clone(name));
+    }
+    if index.is_empty() {
+        return Err("an index names no column".to_owned());
+    }
+    Ok(index)
 }
 
 fn table_to_json(table: &TableSchema, all_root: bool) -> Value {
@@ -251,7 +245,7 @@ fn type_from_json(value: &Value, at: &str) -> Result<ColumnType> {
 
 fn type_to_json(kind: &ColumnType) -> Value {
     let key = base_to_json(&kind.key);
-    if kind.value.is_none() && kind.min == 1 && kind.max == Some(1) && key.is_string() {
+    if kind.is_scalar() && key.is_string() {
         return key;
     }
     let mut object = Object::new();
@@ -447,13 +441,9 @@ fn member<'a, T>(
     what: &str,
     read: impl FnOnce(&'a Value) -> Option<T>,
 ) -> Result<Option<T>> {
-    match object.get(name) {
-        None => Ok(None),
-        Some(value) => match read(value) {
-            Some(value) => Ok(Some(value)),
-            None => Err(refuse(at, format!("{name} is not {what}"))),
-        },
-    }
+    let wrong = || refuse(at, format!("{name} is not {what}"));
+    let found = object.get(name).map(|value| read(value).ok_or_else(wrong));
+    found.transpose()
 }
 
 fn in_order<T: PartialOrd>((min, max): (Option<T>, Option<T>), name: &str, at: &str) -> Result<()> {

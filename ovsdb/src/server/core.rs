@@ -105,7 +105,7 @@ pub(crate) struct Request {
 #[derive(Debug)]
 pub(crate) enum Reply {
     Wire(Value),
-    Local(Option<oneshot::Sender<Outcome>>),
+    Local(oneshot::Sender<Outcome>),
 }
 
 /// Outcome of a transaction.
@@ -286,27 +286,44 @@ impl Core {
             .iter()
             .position(|blocked| blocked.deadline.is_some_and(|end| end <= now))
         {
-            let mut blocked = self.blocked.swap_remove(at);
-            match self.attempt(&blocked.request, Some(blocked.elapsed_ms(now)), false) {
-                Attempt::Done { outputs, delta } => {
-                    let (database, outcome) = (blocked.request.database, Outcome::done(outputs));
-                    let settled = self.save(blocked.request, outcome, delta.as_ref());
-                    if let Some((request, outcome)) = settled {
-                        self.complete(request, outcome);
-                    }
-                    if let Some(delta) = delta {
-                        self.publish(database, delta, now);
-                    }
+            let blocked = self.blocked.swap_remove(at);
+            let database = blocked.request.database;
+            if let Some(delta) = self.retry(blocked, false, now) {
+                self.publish(database, delta, now);
+            }
+        }
+    }
+
+    /// Attempts a waiting transaction again. Answers it if it ends, and else lets it wait again.
+    /// Returns its changes, which the caller publishes.
+    fn retry(&mut self, mut blocked: Blocked, can_wait: bool, now: Instant) -> Option<Arc<Delta>> {
+        match self.attempt(&blocked.request, Some(blocked.elapsed_ms(now)), can_wait) {
+            Attempt::Done { outputs, delta } => {
+                let settled = self.save(blocked.request, Outcome::done(outputs), delta.as_ref());
+                if let Some((request, outcome)) = settled {
+                    self.complete(request, outcome);
                 }
-                Attempt::Failed { outputs, refusal } => {
-                    self.complete(blocked.request, Outcome::failed(outputs, refusal));
+                delta
+            }
+            Attempt::Failed { outputs, refusal } => {
+                self.complete(blocked.request, Outcome::failed(outputs, refusal));
+                None
+            }
+            Attempt::Blocked {
+                timeout_ms, table, ..
+            } => {
+                // Another `wait` of the transaction may block it now, with another timeout. Without
+                // `can_wait` this is unreachable, and a deadline could make `expire` endless.
+                let before = blocked.deadline;
+                blocked.set_timeout(timeout_ms.filter(|_| can_wait));
+                blocked.table = table;
+                if blocked.deadline != before
+                    && let Some(inbox) = self.sessions.get(&blocked.request.session)
+                {
+                    inbox.wake_up();
                 }
-                Attempt::Blocked { .. } => {
-                    // Unreachable, because `can_wait` is false. If it happens, clearing the
-                    // deadline prevents an endless loop.
-                    blocked.deadline = None;
-                    self.blocked.push(blocked);
-                }
+                self.blocked.push(blocked);
+                None
             }
         }
     }
@@ -454,39 +471,9 @@ impl Core {
                 blocked.request.database == database
                     && delta.rows.iter().any(|row| row.table == blocked.table)
             };
-            let (concerned, others) = std::mem::take(&mut self.blocked)
-                .into_iter()
-                .partition(is_concerned);
-            self.blocked = others;
-            let concerned: Vec<Blocked> = concerned;
-            for mut blocked in concerned {
-                match self.attempt(&blocked.request, Some(blocked.elapsed_ms(now)), true) {
-                    Attempt::Done { outputs, delta } => {
-                        let outcome = Outcome::done(outputs);
-                        let settled = self.save(blocked.request, outcome, delta.as_ref());
-                        unpublished.extend(delta);
-                        if let Some((request, outcome)) = settled {
-                            self.complete(request, outcome);
-                        }
-                    }
-                    Attempt::Failed { outputs, refusal } => {
-                        self.complete(blocked.request, Outcome::failed(outputs, refusal));
-                    }
-                    Attempt::Blocked {
-                        timeout_ms, table, ..
-                    } => {
-                        // Another `wait` of the transaction may block it now, with another timeout.
-                        let before = blocked.deadline;
-                        blocked.set_timeout(timeout_ms);
-                        blocked.table = table;
-                        if blocked.deadline != before
-                            && let Some(inbox) = self.sessions.get(&blocked.request.session)
-                        {
-                            inbox.wake_up();
-                        }
-                        self.blocked.push(blocked);
-                    }
-                }
+            let concerned = Vec::from_iter(self.blocked.extract_if(.., |it| is_concerned(it)));
+            for blocked in concerned {
+                unpublished.extend(self.retry(blocked, true, now));
             }
         }
     }
@@ -524,21 +511,14 @@ impl Core {
 
     pub(super) fn complete(&mut self, request: Request, outcome: Outcome) {
         match request.reply {
-            Reply::Local(Some(sender)) => drop(sender.send(outcome)),
-            Reply::Local(None) => {}
+            Reply::Local(sender) => drop(sender.send(outcome)),
             Reply::Wire(id) => {
                 if let Some(inbox) = self.sessions.get_mut(&request.session) {
                     let bytes = outcome.answer_bytes();
                     inbox.answer_bytes = inbox.answer_bytes.saturating_add(bytes);
                 }
-                let results = Results::new(outcome, request.asked);
-                self.notice(
-                    request.session,
-                    Notice::Completed {
-                        id,
-                        results: Box::new(results),
-                    },
-                );
+                let results = Box::new(Results::new(outcome, request.asked));
+                self.notice(request.session, Notice::Completed { id, results });
             }
         }
     }

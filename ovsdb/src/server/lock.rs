@@ -46,21 +46,11 @@ impl Locks {
         name: &str,
         mode: LockMode,
     ) -> Result<(bool, Option<SessionId>), String> {
-        if self
-            .0
-            .get(name)
-            .is_some_and(|queue| queue.contains(&session))
-        {
+        if self.queued_for(session).any(|own| own == name) {
             let verb = mode.method();
             return Err(format!("must issue \"unlock\" before new \"{verb}\""));
         }
-        if self
-            .0
-            .values()
-            .filter(|queue| queue.contains(&session))
-            .count()
-            >= Self::MAX_PER_SESSION
-        {
+        if self.queued_for(session).count() >= Self::MAX_PER_SESSION {
             return Err(format!(
                 "a client may ask for at most {} locks",
                 Self::MAX_PER_SESSION
@@ -103,17 +93,18 @@ impl Locks {
     /// Releases all locks of a session. Returns the locks that pass to another session, with that
     /// session.
     pub(crate) fn release_all(&mut self, session: SessionId) -> Vec<(String, SessionId)> {
-        let names: Vec<String> = self
-            .0
-            .iter()
-            .filter(|(_, queue)| queue.contains(&session))
-            .map(|(name, _)| name.clone())
-            .collect();
-        names
-            .into_iter()
-            .filter_map(|name| Some((self.release(session, &name).ok()??, name)))
-            .map(|(s, n)| (n, s))
-            .collect()
+        let names = Vec::from_iter(self.queued_for(session).cloned());
+        let pass_on = |name: String| {
+            let holder = self.release(session, &name).ok()??;
+            Some((name, holder))
+        };
+        names.into_iter().filter_map(pass_on).collect()
+    }
+
+    /// Returns the names of the locks that a session holds or waits for.
+    fn queued_for(&self, session: SessionId) -> impl Iterator<Item = &String> {
+        let own = self.0.iter().filter(move |it| it.1.contains(&session));
+        own.map(|(name, _)| name)
     }
 }
 

@@ -205,10 +205,12 @@ impl Session {
                 .database(core, method, params)
                 .map(|db| core.database(db).schema().to_json()),
             "convert" => self.convert(core, params),
-            "monitor" => return self.monitor(core, Notation::Update, method, params, &id),
-            "monitor_cond" => return self.monitor(core, Notation::Update2, method, params, &id),
-            "monitor_cond_since" => {
-                return self.monitor(core, Notation::Update3, method, params, &id);
+            "monitor" | "monitor_cond" | "monitor_cond_since" => {
+                // A monitor that starts writes its answer itself.
+                let Err(error) = self.start_monitor(core, method, params, &id) else {
+                    return;
+                };
+                Err(error)
             }
             "monitor_cond_change" => self.change_conditions(core, params),
             "monitor_cancel" => self.cancel_monitor(core, params),
@@ -327,27 +329,18 @@ impl Session {
         })
     }
 
-    fn monitor(
-        &mut self,
-        core: &mut Core,
-        notation: Notation,
-        method: &str,
-        params: &[Value],
-        id: &Value,
-    ) {
-        if let Err(Refused(error)) = self.start_monitor(core, notation, method, params, id) {
-            jsonrpc::write_error(self.out.text(), id, &error);
-        }
-    }
-
     fn start_monitor(
         &mut self,
         core: &mut Core,
-        notation: Notation,
         method: &str,
         params: &[Value],
         request: &Value,
     ) -> Result<(), Refused> {
+        let notation = match method {
+            "monitor" => Notation::Update,
+            "monitor_cond" => Notation::Update2,
+            _ => Notation::Update3,
+        };
         let number = self.database(core, method, params)?;
         let (id, requests, since) = match (notation, params) {
             (Notation::Update | Notation::Update2, [_, id, requests]) => (id, requests, None),

@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::storage::beside;
 use crate::storage::lock::LockFile;
+use crate::storage::{beside, folder_of};
 
 /// Storage of a log. Tests have an implementation that fails and blocks on request.
 pub(crate) trait Medium: Send + std::fmt::Debug {
@@ -62,13 +62,6 @@ impl File {
         })
     }
 
-    /// [`Medium::cut`]
-    pub(crate) fn cut(&mut self, offset: u64) -> io::Result<()> {
-        let file = self.file()?;
-        file.set_len(offset)?;
-        file.sync_all()
-    }
-
     fn file(&self) -> io::Result<&fs::File> {
         self.file
             .as_ref()
@@ -110,7 +103,9 @@ impl Medium for File {
     }
 
     fn cut(&mut self, offset: u64) -> io::Result<()> {
-        File::cut(self, offset)
+        let file = self.file()?;
+        file.set_len(offset)?;
+        file.sync_all()
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -133,11 +128,7 @@ impl Medium for File {
             }
         }
         // The rename is durable once the folder is synced.
-        let folder = match self.path.parent() {
-            Some(folder) if !folder.as_os_str().is_empty() => folder,
-            _ => Path::new("."),
-        };
-        let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
+        let synced = fs::File::open(folder_of(&self.path)).and_then(|folder| folder.sync_all());
         synced.map_err(refuse(true))
     }
 }

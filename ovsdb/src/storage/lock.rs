@@ -17,7 +17,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 
-use crate::storage::{StorageError, io_error};
+use crate::storage::{StorageError, folder_of, io_error};
 
 /// A lock that is held until this value is dropped.
 #[derive(Debug)]
@@ -87,10 +87,7 @@ impl Drop for LockFile {
 /// Path of the lock file. The folder's path is resolved, so that every path to the database gives
 /// the same one.
 fn lock_path(database: &Path) -> Option<PathBuf> {
-    let folder = match database.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
-        _ => Path::new("."),
-    };
+    let folder = folder_of(database);
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
     let mut name = std::ffi::OsString::from(".");
     name.push(database.file_name()?);
