@@ -211,32 +211,20 @@ impl Conjunct {
         let (first, others) = members.split_first()?;
         let mut shared = first.clone();
         for other in others {
-            let fields = shared.fields.iter().filter_map(|(field, masked)| {
-                let theirs = other.field(*field)?;
-                let mask = masked.mask & theirs.mask & !(masked.value ^ theirs.value);
-                (mask != 0 && (field.is_maskable() || mask == field.mask())).then_some((
-                    *field,
-                    Masked {
-                        value: masked.value & mask,
-                        mask,
-                    },
-                ))
+            shared.fields.retain_mut(|(field, ours)| {
+                let Some(theirs) = other.field(*field) else {
+                    return false;
+                };
+                ours.mask &= theirs.mask & !(ours.value ^ theirs.value);
+                ours.value &= ours.mask;
+                ours.mask != 0 && (field.is_maskable() || ours.mask == field.mask())
             });
-            let fields = fields.collect();
-            let ports = shared
+            shared
                 .ports
-                .iter()
-                .filter(|(symbol, name)| other.port_name(*symbol) == Some(name));
-            let ports = ports
-                .map(|(symbol, name)| (*symbol, name.clone()))
-                .collect();
-            let mut references = shared.references;
-            references.retain(|reference| other.references.binary_search(reference).is_ok());
-            shared = Conjunct {
-                fields,
-                ports,
-                references,
-            };
+                .retain(|(symbol, name)| other.port_name(*symbol) == Some(name));
+            shared
+                .references
+                .retain(|reference| other.references.binary_search(reference).is_ok());
         }
         Some(shared)
     }

@@ -262,25 +262,16 @@ impl Expr {
     /// Evaluates the expression, or its negation. Negation inverts the comparisons and keeps their
     /// prerequisites.
     fn holds_negated(&self, packet: &Packet, sets: &dyn Sets, negated: bool) -> bool {
+        let holds = |member: &Expr| member.holds_negated(packet, sets, negated);
         match self {
             Expr::True => !negated,
             Expr::False | Expr::Resident(_) => negated,
             Expr::Not(inner) => inner.holds_negated(packet, sets, !negated),
-            Expr::And(members) if !negated => members
-                .iter()
-                .all(|member| member.holds_negated(packet, sets, negated)),
-            Expr::And(members) => members
-                .iter()
-                .any(|member| member.holds_negated(packet, sets, negated)),
-            Expr::Or(members) if !negated => members
-                .iter()
-                .any(|member| member.holds_negated(packet, sets, negated)),
-            Expr::Or(members) => members
-                .iter()
-                .all(|member| member.holds_negated(packet, sets, negated)),
-            Expr::Predicate(predicate) => {
-                predicate.condition().holds_negated(packet, sets, negated)
-            }
+            Expr::And(members) if negated => members.iter().any(holds),
+            Expr::And(members) => members.iter().all(holds),
+            Expr::Or(members) if negated => members.iter().all(holds),
+            Expr::Or(members) => members.iter().any(holds),
+            Expr::Predicate(predicate) => holds(predicate.condition()),
             Expr::Port {
                 symbol,
                 negated: is_not,

@@ -19,7 +19,7 @@ use std::ops::{BitAnd, BitOr, Not};
 use std::sync::Arc;
 
 use crate::address::Mac;
-use crate::symbol::{Part, PortSymbol, Predicate, Symbol, ones};
+use crate::symbol::{Part, PortSymbol, Predicate, Symbol, prefix_mask};
 
 /// A condition on a packet.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -150,10 +150,9 @@ impl Constant {
             IpAddr::V4(address) => (u128::from(address.to_bits()), 32u8),
             IpAddr::V6(address) => (address.to_bits(), 128),
         };
-        let host = ones(width.saturating_sub(length));
         match length >= width {
             true => Constant::new(bits),
-            false => Constant::masked(bits, ones(width) & !host),
+            false => Constant::masked(bits, prefix_mask(length, width)),
         }
     }
 

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use crate::address::Mac;
 use crate::expr::Relation;
 use crate::parser::{ParseError, Problem};
-use crate::symbol::{Format, ones};
+use crate::symbol::{Format, prefix_mask};
 
 /// A token.
 #[derive(Clone, PartialEq, Debug)]
@@ -94,14 +94,8 @@ pub(crate) struct Spanned {
 /// Returns the tokens of `text`. The last one is [`Token::End`].
 pub(crate) fn tokens(text: &str) -> Result<Vec<Spanned>, ParseError> {
     if text.len() > MAX_TEXT_BYTES {
-        return Err(ParseError::new(
-            text,
-            1,
-            Problem::TooLong {
-                bytes: text.len(),
-                limit: MAX_TEXT_BYTES,
-            },
-        ));
+        let (bytes, limit) = (text.len(), MAX_TEXT_BYTES);
+        return Err(ParseError::new(text, 1, Problem::TooLong { bytes, limit }));
     }
     let mut lexer = Lexer {
         text,
@@ -335,7 +329,7 @@ impl<'a> Lexer<'a> {
                     length: given,
                     width,
                 })?;
-                ones(width) & !ones(width.saturating_sub(length))
+                prefix_mask(length, width)
             }
             _ if mask_format == format
                 || width.is_none() && is_plain(format) && is_plain(mask_format) =>

@@ -17,7 +17,7 @@ use std::sync::{Arc, LazyLock};
 use crate::conjunct::{Conjunct, Masked, Reference, minimized};
 use crate::eval::{NoSets, Packet, Sets};
 use crate::expr::{Constant, Expr, Operand, PortOperand, Relation};
-use crate::symbol::{Part, PortSymbol, Predicate, Symbol, ones};
+use crate::symbol::{Part, PortSymbol, Predicate, Symbol, ones, prefix_mask};
 use crate::type_check::{TypeError, check_comparison, check_predicate};
 
 /// The reason why an expression has no normal form.
@@ -330,13 +330,12 @@ fn comparison_tree(
         Relation::Greater if bound >= all => Vec::new(),
         Relation::Greater => covering(bound.saturating_add(1), all, part.width()),
     };
-    match kept.is_empty() {
-        true => Ok(alternatives_tree(part, &alternatives)),
-        false => {
-            kept.push(alternatives_tree(part, &alternatives));
-            Ok(Tree::Or(kept))
-        }
+    let listed = alternatives_tree(part, &alternatives);
+    if kept.is_empty() {
+        return Ok(listed);
     }
+    kept.push(listed);
+    Ok(Tree::Or(kept))
 }
 
 fn alternatives_tree(part: Part, alternatives: &[(u128, u128)]) -> Tree {
@@ -370,10 +369,6 @@ fn unequal_tree(part: Part, constants: &[(u128, u128)]) -> Tree {
         alternatives_tree(part, &alternatives)
     };
     Tree::And(constants.iter().map(differing).collect())
-}
-
-fn prefix_mask(length: u8, width: u8) -> u128 {
-    ones(width) & !ones(width.saturating_sub(length))
 }
 
 /// Adds to `around` the fewest prefixes that cover the rest of `value`/`length` without `prefixes`.
@@ -431,9 +426,7 @@ fn disjuncts(tree: &Tree) -> Result<Vec<Conjunct>, NormalizeError> {
                 all.extend(disjuncts(member)?);
                 // Minimizing may remove many of them, so allow twice the limit before it.
                 if all.len() > MAX_CONJUNCTS.saturating_mul(2) {
-                    return Err(NormalizeError::TooComplex {
-                        limit: MAX_CONJUNCTS,
-                    });
+                    return Err(TOO_COMPLEX);
                 }
             }
             let all = minimized(all);
@@ -456,9 +449,7 @@ fn disjuncts(tree: &Tree) -> Result<Vec<Conjunct>, NormalizeError> {
 /// Returns the conjunctions of all pairs of `left` and `right`, without those that match no packet.
 fn cross(left: &[Conjunct], right: &[Conjunct]) -> Result<Vec<Conjunct>, NormalizeError> {
     if left.len().saturating_mul(right.len()) > MAX_PAIRS {
-        return Err(NormalizeError::TooComplex {
-            limit: MAX_CONJUNCTS,
-        });
+        return Err(TOO_COMPLEX);
     }
     let pairs = left
         .iter()
@@ -470,9 +461,7 @@ fn cross(left: &[Conjunct], right: &[Conjunct]) -> Result<Vec<Conjunct>, Normali
 
 fn bounded(count: usize) -> Result<(), NormalizeError> {
     match count > MAX_CONJUNCTS {
-        true => Err(NormalizeError::TooComplex {
-            limit: MAX_CONJUNCTS,
-        }),
+        true => Err(TOO_COMPLEX),
         false => Ok(()),
     }
 }
@@ -624,6 +613,9 @@ fn overlapping(dimensions: &[Vec<Conjunct>], common: &Conjunct) -> Option<(usize
 
 /// Limit for the number of flows of one expression.
 pub const MAX_CONJUNCTS: usize = 8_192;
+const TOO_COMPLEX: NormalizeError = NormalizeError::TooComplex {
+    limit: MAX_CONJUNCTS,
+};
 /// Limit for the number of pairs that one step combines.
 const MAX_PAIRS: usize = 1 << 20;
 /// Number of flows up to which a product is expanded. A conjunctive match would save few flows

@@ -68,6 +68,17 @@ struct Constants {
     is_set: bool,
 }
 
+impl Constants {
+    /// Returns the value of a lone `0` or `1`.
+    fn truth(&self) -> Option<bool> {
+        let [(Member::Integer(literal), _)] = self.members.as_slice() else {
+            return None;
+        };
+        let is_truth = !self.is_set && literal.mask.is_none() && literal.value <= 1;
+        is_truth.then_some(literal.value == 1)
+    }
+}
+
 impl<'a> Parser<'a> {
     fn new(text: &'a str) -> Result<Parser<'a>, ParseError> {
         Ok(Parser {
@@ -107,6 +118,28 @@ impl<'a> Parser<'a> {
             true => Ok(()),
             false => Err(self.unexpected(wanted)),
         }
+    }
+
+    /// Consumes the next token, which the caller has read as `found`. `None` is an error that names
+    /// what is `wanted`.
+    fn take<T>(&mut self, found: Option<T>, wanted: &'static str) -> Result<T, ParseError> {
+        let found = found.ok_or_else(|| self.unexpected(wanted))?;
+        self.advance();
+        Ok(found)
+    }
+
+    /// Returns the value of the next token, if that is an integer without a mask.
+    fn peek_integer(&self) -> Option<u128> {
+        match self.peek() {
+            Token::Integer(literal) if literal.mask.is_none() => Some(literal.value),
+            _ => None,
+        }
+    }
+
+    /// Like [`Parser::peek_integer`], for a decimal number.
+    fn peek_decimal(&self) -> Option<u128> {
+        let is_decimal = matches!(self.peek(), Token::Integer(it) if it.format == Format::Decimal);
+        self.peek_integer().filter(|_| is_decimal)
     }
 
     fn error_at(&self, column: usize, problem: impl Into<Problem>) -> ParseError {
@@ -219,17 +252,10 @@ impl<'a> Parser<'a> {
     fn constants_first(&mut self, negated: bool) -> Result<Expr, ParseError> {
         let constants = self.constants()?;
         let Token::Relation(relation) = *self.peek() else {
-            return match constants.members.as_slice() {
-                [(Member::Integer(literal), _)]
-                    if !constants.is_set && literal.mask.is_none() && literal.value <= 1 =>
-                {
-                    Ok(if literal.value == 1 {
-                        Expr::True
-                    } else {
-                        Expr::False
-                    })
-                }
-                _ => Err(self.error_at(constants.column, Problem::BareConstant)),
+            return match constants.truth() {
+                Some(true) => Ok(Expr::True),
+                Some(false) => Ok(Expr::False),
+                None => Err(self.error_at(constants.column, Problem::BareConstant)),
             };
         };
         self.advance();
@@ -297,17 +323,7 @@ impl<'a> Parser<'a> {
     }
 
     fn bit_index(&mut self) -> Result<u128, ParseError> {
-        match *self.peek() {
-            Token::Integer(Literal {
-                value,
-                mask: None,
-                format: Format::Decimal,
-            }) => {
-                self.advance();
-                Ok(value)
-            }
-            _ => Err(self.unexpected("a bit number")),
-        }
+        self.take(self.peek_decimal(), "a bit number")
     }
 
     fn bare(&self, side: Side, column: usize, negated: bool) -> Result<Expr, ParseError> {
@@ -327,17 +343,7 @@ impl<'a> Parser<'a> {
         let column = self.column();
         let is_set = self.accept(Sign::BraceOpen);
         let mut members = Vec::new();
-        loop {
-            if is_set && self.accept(Sign::BraceClose) {
-                if members.is_empty() {
-                    return Err(self.error_at(column, TypeError::EmptySet));
-                }
-                return Ok(Constants {
-                    members,
-                    column,
-                    is_set,
-                });
-            }
+        while !(is_set && self.accept(Sign::BraceClose)) {
             let at = self.column();
             let member = match self.peek() {
                 Token::Integer(literal) => Member::Integer(*literal),
@@ -351,14 +357,18 @@ impl<'a> Parser<'a> {
             members.push((member, at));
             self.advance();
             if !is_set {
-                return Ok(Constants {
-                    members,
-                    column,
-                    is_set,
-                });
+                break;
             }
             self.accept(Sign::Comma);
         }
+        if members.is_empty() {
+            return Err(self.error_at(column, TypeError::EmptySet));
+        }
+        Ok(Constants {
+            members,
+            column,
+            is_set,
+        })
     }
 
     fn compare(
@@ -425,13 +435,8 @@ impl<'a> Parser<'a> {
             matches!(wanted, Format::Register) || part.symbol().name().starts_with("xxreg");
         if part.is_whole() && !is_register && is_address(literal.format) && literal.format != wanted
         {
-            return Err(self.error_at(
-                column,
-                Problem::AddressForm {
-                    part,
-                    form: literal.format,
-                },
-            ));
+            let form = literal.format;
+            return Err(self.error_at(column, Problem::AddressForm { part, form }));
         }
         Ok(())
     }
@@ -474,13 +479,8 @@ impl<'a> Parser<'a> {
         constants: &Constants,
         negated: bool,
     ) -> Result<Expr, ParseError> {
-        let value = match constants.members.as_slice() {
-            [(Member::Integer(literal), _)]
-                if literal.mask.is_none() && literal.value <= 1 && !constants.is_set =>
-            {
-                literal.value == 1
-            }
-            _ => return Err(self.error_at(constants.column, Problem::PredicateValue(predicate))),
+        let Some(value) = constants.truth() else {
+            return Err(self.error_at(constants.column, Problem::PredicateValue(predicate)));
         };
         let is_positive = match relation {
             Relation::Equal => value,

@@ -40,7 +40,7 @@ impl fmt::Display for Expr {
             } => {
                 write!(f, "{symbol} {} ", if *negated { "!=" } else { "==" })?;
                 listed(f, operands, |f, operand| match operand {
-                    PortOperand::Name(name) => quoted(f, name),
+                    PortOperand::Name(name) => write!(f, "{}", Quoted(name)),
                     PortOperand::Group(name) => write!(f, "@{name}"),
                 })
             }
@@ -150,28 +150,24 @@ fn ip4(f: &mut fmt::Formatter<'_>, value: u128) -> fmt::Result {
     }
 }
 
-/// Writes a JSON string (RFC 8259 §7).
-fn quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    f.write_str("\"")?;
-    for character in text.chars() {
-        match character {
-            '"' => f.write_str("\\\"")?,
-            '\\' => f.write_str("\\\\")?,
-            '\n' => f.write_str("\\n")?,
-            '\r' => f.write_str("\\r")?,
-            '\t' => f.write_str("\\t")?,
-            control if u32::from(control) < 0x20 => write!(f, "\\u{:04x}", u32::from(control))?,
-            other => write!(f, "{other}")?,
-        }
-    }
-    f.write_str("\"")
-}
-
+/// Prints a text as a JSON string (RFC 8259 §7).
 struct Quoted<'a>(&'a str);
 
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        quoted(f, self.0)
+        f.write_str("\"")?;
+        for character in self.0.chars() {
+            match character {
+                '"' => f.write_str("\\\"")?,
+                '\\' => f.write_str("\\\\")?,
+                '\n' => f.write_str("\\n")?,
+                '\r' => f.write_str("\\r")?,
+                '\t' => f.write_str("\\t")?,
+                control if u32::from(control) < 0x20 => write!(f, "\\u{:04x}", u32::from(control))?,
+                other => write!(f, "{other}")?,
+            }
+        }
+        f.write_str("\"")
     }
 }
 

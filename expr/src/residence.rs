@@ -29,22 +29,13 @@ impl Expr {
     /// each is false.
     #[must_use]
     pub fn with_residence(&self, is_resident: bool) -> Expr {
-        let all = |members: &[Expr]| -> Vec<Expr> {
-            let members = members.iter();
-            members
-                .map(|member| member.with_residence(is_resident))
-                .collect()
-        };
+        let replace = |member: &Expr| member.with_residence(is_resident);
         match self {
             Expr::Resident(_) if is_resident => Expr::True,
             Expr::Resident(_) => Expr::False,
-            Expr::And(members) => Expr::all(all(members)),
-            Expr::Or(members) => Expr::any(all(members)),
-            Expr::Not(inner) => match inner.with_residence(is_resident) {
-                Expr::True => Expr::False,
-                Expr::False => Expr::True,
-                inner => !inner,
-            },
+            Expr::And(members) => Expr::all(members.iter().map(replace)),
+            Expr::Or(members) => Expr::any(members.iter().map(replace)),
+            Expr::Not(inner) => !replace(inner),
             other => other.clone(),
         }
     }

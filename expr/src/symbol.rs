@@ -149,6 +149,11 @@ pub(crate) const fn ones(width: u8) -> u128 {
     }
 }
 
+/// Returns a mask of the highest `length` of `width` bits.
+pub(crate) const fn prefix_mask(length: u8, width: u8) -> u128 {
+    ones(width) & !ones(width.saturating_sub(length))
+}
+
 /// The comparisons that a symbol allows (ovn-sb(5), Level of Measurement).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Level {

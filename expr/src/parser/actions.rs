@@ -89,19 +89,29 @@ impl Parser<'_> {
 
     /// Parses the length of a packet.
     fn length(&mut self) -> Result<u16, ParseError> {
-        let Token::Integer(Literal {
-            value, mask: None, ..
-        }) = *self.peek()
-        else {
-            return Err(self.unexpected("a number of bytes"));
-        };
-        let Ok(length) = u16::try_from(value) else {
-            let (what, range) = ("length", "0 to 65535");
-            let problem = Problem::OutOfRange { what, value, range };
-            return Err(self.error_at(self.column(), problem));
-        };
-        self.advance();
-        Ok(length)
+        self.number("a number of bytes", "length", "0 to 65535")
+    }
+
+    /// Parses a number that fits its type. `what` and `range` describe it if it is too large.
+    fn number<T: TryFrom<u128>>(
+        &mut self,
+        wanted: &'static str,
+        what: &'static str,
+        range: &'static str,
+    ) -> Result<T, ParseError> {
+        let column = self.column();
+        let value = self.take(self.peek_integer(), wanted)?;
+        let problem = Problem::OutOfRange { what, value, range };
+        T::try_from(value).map_err(|_| self.error_at(column, problem))
+    }
+
+    /// Consumes the next token if it is this word.
+    fn accept_word(&mut self, name: &str) -> bool {
+        let found = matches!(self.peek(), Token::Word(word) if word == name);
+        if found {
+            self.advance();
+        }
+        found
     }
 
     /// Parses the rest of `check_pkt_larger`.
@@ -181,15 +191,8 @@ impl Parser<'_> {
         self.advance();
         self.expect(Sign::BraceOpen, "{")?;
         self.key(Symbol::CtBlocked.name(), "ct_mark.blocked =")?;
-        let is_blocked = match *self.peek() {
-            Token::Integer(Literal {
-                value: value @ 0..=1,
-                mask: None,
-                ..
-            }) => value == 1,
-            _ => return Err(self.unexpected("0 or 1")),
-        };
-        self.advance();
+        let bit = self.peek_integer().filter(|value| *value <= 1);
+        let is_blocked = self.take(bit, "0 or 1")? == 1;
         self.expect(Sign::Semicolon, ";")?;
         let mut label = None;
         if !self.accept(Sign::BraceClose) {
@@ -241,9 +244,7 @@ impl Parser<'_> {
             Token::Word(word) => read(word),
             _ => None,
         };
-        let found = found.ok_or_else(|| self.unexpected(wanted))?;
-        self.advance();
-        Ok(found)
+        self.take(found, wanted)
     }
 
     /// Parses the rest of `select`: the numbers 0, 1, 2 and so on. Other numbers and OVN's weights
@@ -253,13 +254,9 @@ impl Parser<'_> {
         let mut choices = 0u16;
         loop {
             let limit = u128::from(MAX_CHOICES - 1).min(destination.mask());
-            match *self.peek() {
-                Token::Integer(Literal {
-                    value, mask: None, ..
-                }) if value == u128::from(choices) && value <= limit => {}
-                _ => return Err(self.unexpected("the next number, counting from 0")),
-            }
-            self.advance();
+            let is_next = |value: &u128| *value == u128::from(choices) && *value <= limit;
+            let next = self.peek_integer().filter(is_next);
+            self.take(next, "the next number, counting from 0")?;
             choices = choices.saturating_add(1);
             if !self.accept(Sign::Comma) {
                 break;
@@ -313,18 +310,9 @@ impl Parser<'_> {
     }
 
     fn port(&mut self, least: u16) -> Result<u16, ParseError> {
-        let port = match *self.peek() {
-            Token::Integer(Literal {
-                value,
-                mask: None,
-                format: Format::Decimal,
-            }) => u16::try_from(value).ok().filter(|port| *port >= least),
-            _ => None,
-        };
-        let port =
-            port.ok_or_else(|| self.unexpected("a port from 1 to 65535, the lower one first"))?;
-        self.advance();
-        Ok(port)
+        let port = self.peek_decimal().and_then(|it| u16::try_from(it).ok());
+        let port = port.filter(|port| *port >= least);
+        self.take(port, "a port from 1 to 65535, the lower one first")
     }
 
     /// Parses the rest of `ct_lb_mark`: nothing, or `(backends=…; hash_fields="…"; skip_snat)`.
@@ -339,8 +327,7 @@ impl Parser<'_> {
         }
         let (mut fields, mut skips_snat) = (Vec::new(), false);
         while !skips_snat && self.accept(Sign::Semicolon) {
-            if matches!(self.peek(), Token::Word(word) if word == "skip_snat") {
-                self.advance();
+            if self.accept_word("skip_snat") {
                 skips_snat = true;
                 continue;
             }
@@ -372,21 +359,13 @@ impl Parser<'_> {
     }
 
     fn seconds(&mut self) -> Result<NonZeroU16, ParseError> {
-        let seconds = match *self.peek() {
-            Token::Integer(Literal {
-                value, mask: None, ..
-            }) => u16::try_from(value).ok().and_then(NonZeroU16::new),
-            _ => None,
-        };
-        let seconds = seconds.ok_or_else(|| self.unexpected("1 to 65535 seconds"))?;
-        self.advance();
-        Ok(seconds)
+        let seconds = self.peek_integer().and_then(|it| u16::try_from(it).ok());
+        self.take(seconds.and_then(NonZeroU16::new), "1 to 65535 seconds")
     }
 
     fn key(&mut self, name: &str, wanted: &'static str) -> Result<(), ParseError> {
-        match self.peek() {
-            Token::Word(word) if word == name => self.advance(),
-            _ => return Err(self.unexpected(wanted)),
+        if !self.accept_word(name) {
+            return Err(self.unexpected(wanted));
         }
         self.expect(Sign::Assign, "=")
     }
@@ -420,9 +399,7 @@ impl Parser<'_> {
             }
             _ => None,
         };
-        let backend = backend.ok_or_else(|| self.unexpected(wanted))?;
-        self.advance();
-        Ok(backend)
+        self.take(backend, wanted)
     }
 
     fn word(&mut self, action: Action) -> Action {
@@ -468,22 +445,17 @@ impl Parser<'_> {
         }
         let (mut pipeline, mut table) = (None, None);
         loop {
-            let Token::Word(key) = self.peek() else {
+            if !matches!(self.peek(), Token::Word(_)) {
                 return Err(self.unexpected("pipeline= or table="));
-            };
-            let key = key.clone();
-            match key.as_str() {
-                "pipeline" if pipeline.is_none() => {
-                    self.advance();
-                    self.expect(Sign::Assign, "=")?;
-                    pipeline = Some(self.pipeline()?);
-                }
-                "table" if table.is_none() => {
-                    self.advance();
-                    self.expect(Sign::Assign, "=")?;
-                    table = Some(self.table()?);
-                }
-                _ => return Err(self.unexpected("pipeline= or table=, each once")),
+            }
+            if pipeline.is_none() && self.accept_word("pipeline") {
+                self.expect(Sign::Assign, "=")?;
+                pipeline = Some(self.pipeline()?);
+            } else if table.is_none() && self.accept_word("table") {
+                self.expect(Sign::Assign, "=")?;
+                table = Some(self.table()?);
+            } else {
+                return Err(self.unexpected("pipeline= or table=, each once"));
             }
             if !self.accept(Sign::Comma) {
                 break;
@@ -497,36 +469,15 @@ impl Parser<'_> {
     }
 
     fn pipeline(&mut self) -> Result<Pipeline, ParseError> {
-        let found = match self.peek() {
-            Token::Word(word) => [Pipeline::Ingress, Pipeline::Egress]
-                .into_iter()
-                .find(|each| each.name() == word),
-            _ => None,
+        let read = |word: &str| {
+            let mut all = [Pipeline::Ingress, Pipeline::Egress].into_iter();
+            all.find(|each| each.name() == word)
         };
-        let pipeline = found.ok_or_else(|| self.unexpected("ingress or egress"))?;
-        self.advance();
-        Ok(pipeline)
+        self.one_of(read, "ingress or egress")
     }
 
     fn table(&mut self) -> Result<u8, ParseError> {
-        let Token::Integer(Literal {
-            value, mask: None, ..
-        }) = *self.peek()
-        else {
-            return Err(self.unexpected("the number of a table"));
-        };
-        let table = u8::try_from(value).map_err(|_| {
-            self.error_at(
-                self.column(),
-                Problem::OutOfRange {
-                    what: "table",
-                    value,
-                    range: "0 to 255",
-                },
-            )
-        })?;
-        self.advance();
-        Ok(table)
+        self.number("the number of a table", "table", "0 to 255")
     }
 
     fn assignment(&mut self, left: Side, column: usize) -> Result<Action, ParseError> {
@@ -546,13 +497,12 @@ impl Parser<'_> {
             return Ok(Action::AssignPort { destination, name });
         }
         let column = self.column();
-        match self.side() {
-            Ok(Side::Port(source)) => Ok(Action::MovePort {
+        match self.side()? {
+            Side::Port(source) => Ok(Action::MovePort {
                 destination,
                 source,
             }),
-            Ok(_) => Err(self.error_at(column, Problem::KindsDiffer)),
-            Err(error) => Err(error),
+            _ => Err(self.error_at(column, Problem::KindsDiffer)),
         }
     }
 
@@ -594,12 +544,10 @@ impl Parser<'_> {
                 value: literal.value,
             });
         }
-        if matches!(self.peek(), Token::Word(word) if word == "select") && !is_exchange {
-            self.advance();
+        if !is_exchange && self.accept_word("select") {
             return self.select(destination);
         }
-        if matches!(self.peek(), Token::Word(word) if word == "check_pkt_larger") && !is_exchange {
-            self.advance();
+        if !is_exchange && self.accept_word("check_pkt_larger") {
             return self.check_larger(destination, column);
         }
         let source = match self.side()? {
