@@ -28,9 +28,10 @@ use kube::{Api, Client, Resource as _};
 use serde_json::json;
 use tokio::sync::watch;
 use tracing::{info, warn};
-use weft_schema::internal::settings::{self, Features, SETTINGS, Setting, Values};
+use weft_schema::internal::settings::{self, Features, Setting, Values};
 use weft_stream::internal::LastingProblems;
 
+use self::defaults::unknown_keys;
 use crate::events::{warn_about, warn_of_retry, warn_of_watch};
 
 /// A complete configuration.
@@ -423,19 +424,6 @@ fn parse(data: &Data) -> Result<Values, String> {
     }
     values.check_encryption()?;
     Ok(values)
-}
-
-/// Returns a notice for the user about unknown keys. `None` if there are none.
-fn unknown_keys(data: &Data) -> Option<String> {
-    let keys = data.keys().map(String::as_str);
-    let unknown: Vec<&str> = keys.filter(|key| Setting::find(key).is_none()).collect();
-    (!unknown.is_empty()).then(|| {
-        format!(
-            "{}: unknown and ignored; this version of weft knows {}",
-            unknown.join(", "),
-            Vec::from_iter(SETTINGS.iter().map(|it| it.key)).join(", ")
-        )
-    })
 }
 
 /// Returns whether a text is the URL of an API server: `https://HOST` or `https://HOST:PORT`,

@@ -190,21 +190,13 @@ impl Candidate {
                     };
                     let sender = &acknowledged.theirs;
                     sender.send_if_modified(|last| std::mem::replace(last, theirs) != theirs);
-                    if standing.send_if_modified(|known| {
-                        let has_changed = *known != now;
-                        known.clone_from(&now);
-                        has_changed
-                    }) {
-                        let Standing {
-                            leads,
-                            term,
-                            replicas,
-                        } = now;
+                    if standing.send_if_modified(|last| std::mem::replace(last, now.clone()) != now)
+                    {
                         info!(
                             replica = self.own,
-                            leads,
-                            term,
-                            ?replicas,
+                            leads = now.leads,
+                            term = now.term,
+                            replicas = ?now.replicas,
                             "the replicas or the leader changed"
                         );
                     }
@@ -235,7 +227,7 @@ impl Candidate {
     }
 
     async fn release(&self) -> Result<(), kube::Error> {
-        let own = self.own_lease();
+        let own = replica_lease(&self.own);
         self.leases
             .delete_opt(&own, &DeleteParams::default())
             .await?;
@@ -246,10 +238,6 @@ impl Candidate {
             self.write(NAME, lease, "", &[]).await?;
         }
         Ok(())
-    }
-
-    fn own_lease(&self) -> String {
-        replica_lease(&self.own)
     }
 
     /// Renews this replica's Lease, and renews or takes the leader's if possible. Returns the
@@ -270,7 +258,7 @@ impl Candidate {
         for (name, lease) in &leases {
             observe(observed, name, lease, now);
         }
-        let own = self.own_lease();
+        let own = replica_lease(&self.own);
         let annotations = [
             (ACKNOWLEDGED, acknowledged.to_string()),
             (TERM, term.to_string()),
@@ -316,13 +304,10 @@ impl Candidate {
             if has_expired(observed.get(name), now) {
                 // Delete only the version that was read: the replica may have renewed its Lease
                 // since.
-                let params = DeleteParams {
-                    preconditions: Some(Preconditions {
-                        resource_version: lease.resource_version(),
-                        uid: lease.uid(),
-                    }),
-                    ..DeleteParams::default()
-                };
+                let params = DeleteParams::default().preconditions(Preconditions {
+                    resource_version: lease.resource_version(),
+                    uid: lease.uid(),
+                });
                 match self.leases.delete_opt(name, &params).await {
                     Err(kube::Error::Api(status)) if status.code == 409 => {}
                     deleted => drop(deleted?),

@@ -176,10 +176,7 @@ impl StrandedPods {
             resource_version: None,
         };
         let eviction = EvictParams {
-            delete_options: Some(DeleteParams {
-                preconditions: Some(only_this_pod),
-                ..DeleteParams::default()
-            }),
+            delete_options: Some(DeleteParams::default().preconditions(only_this_pod)),
             ..EvictParams::default()
         };
         pods.evict(&chosen.name, &eviction).await?;

@@ -132,7 +132,7 @@ impl Trust {
             trusted_by_controllers: with(&nodes, before),
             is_changing: change::is_under_way(&data),
             version: Mutex::new(secret.resource_version()),
-            digest: digest(&data),
+            digest: digest_of(&data),
             storage,
             controllers,
             nodes,
@@ -193,7 +193,7 @@ impl Trust {
         if let Ok(mut version) = self.version.lock() {
             *version = secret.resource_version();
         }
-        Ok(digest(&texts(&secret)) == self.digest)
+        Ok(digest_of(&texts(&secret)) == self.digest)
     }
 
     /// Returns whether the CAs are being replaced. Old and new ones are trusted meanwhile.
@@ -274,9 +274,15 @@ fn texts(secret: &core::Secret) -> Data {
         .collect()
 }
 
-fn digest(data: &Data) -> String {
+fn digest_of(data: &Data) -> String {
+    let texts = data.iter().flat_map(|(key, value)| [key, value]);
+    digest(texts.map(String::as_str))
+}
+
+/// Returns the SHA-1 of a list of texts, in hexadecimal digits.
+pub(crate) fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
     let mut digest = sha1_smol::Sha1::new();
-    for text in data.iter().flat_map(|(key, value)| [key, value]) {
+    for text in texts {
         digest.update(text.as_bytes());
         digest.update(&[0]);
     }
@@ -304,26 +310,22 @@ async fn replace(
 
 /// Writes a file atomically, readable only by its owner.
 pub(crate) fn write(path: &Path, text: &str) -> Result<(), TrustError> {
-    let next = path.with_extension("next");
-    let written = fs::remove_file(&next)
-        .or_else(|error| match error.kind() {
-            io::ErrorKind::NotFound => Ok(()),
-            _ => Err(error),
-        })
-        .and_then(|()| {
-            let mut options = OpenOptions::new();
-            let mut file = options
-                .write(true)
-                .create_new(true)
-                .mode(0o600)
-                .open(&next)?;
-            file.write_all(text.as_bytes())?;
-            fs::rename(&next, path)
-        });
-    written.map_err(|source| TrustError::File {
+    try_write(path, text).map_err(|source| TrustError::File {
         path: path.to_owned(),
         source,
     })
+}
+
+fn try_write(path: &Path, text: &str) -> io::Result<()> {
+    let next = path.with_extension("next");
+    match fs::remove_file(&next) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(0o600);
+    options.open(&next)?.write_all(text.as_bytes())?;
+    fs::rename(&next, path)
 }
 
 /// The Secret that holds both CAs with their private keys.

@@ -4,7 +4,7 @@
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde::Deserialize;
-use weft_schema::internal::settings::{self, Features};
+use weft_schema::internal::settings::{self, Features, SETTINGS, Setting};
 
 use super::{Configuration, Data, fill_join_cidrs, parse, remembered, saved};
 
@@ -33,7 +33,15 @@ pub fn in_force(map: &ConfigMap, changes: Data) -> Result<(Configuration, Featur
 /// Returns a notice for the user about keys that weft does not know. `None` if there are none.
 #[must_use]
 pub fn unknown_keys(data: &Data) -> Option<String> {
-    super::unknown_keys(data)
+    let keys = data.keys().map(String::as_str);
+    let unknown: Vec<&str> = keys.filter(|key| Setting::find(key).is_none()).collect();
+    (!unknown.is_empty()).then(|| {
+        format!(
+            "{}: unknown and ignored; this version of weft knows {}",
+            unknown.join(", "),
+            Vec::from_iter(SETTINGS.iter().map(|it| it.key)).join(", ")
+        )
+    })
 }
 
 /// Returns `podSubnet` of kubeadm's ClusterConfiguration; empty if it has none.

@@ -27,7 +27,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use weft_schema::internal::migration::Stage;
 
 use super::{AUTHORITIES, BOOT, NODE, STATE};
-use crate::trust::VALID;
+use crate::trust::{VALID, digest};
 
 /// The properties of a node that its setup depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -403,12 +403,7 @@ fn trusts_others(jobs: &[SetupJob], target: &Target<'_>) -> bool {
 /// Returns a hash of 16 hexadecimal digits. It distinguishes nodes and versions, but does not
 /// protect against forgery.
 fn hash(parts: &[&str]) -> String {
-    let mut digest = sha1_smol::Sha1::new();
-    for part in parts {
-        digest.update(part.as_bytes());
-        digest.update(&[0]);
-    }
-    digest.digest().to_string().chars().take(16).collect()
+    digest(parts.iter().copied()).chars().take(16).collect()
 }
 
 /// Age in seconds at which a certificate is renewed: two thirds of its validity.

@@ -169,13 +169,10 @@ impl Storage {
                 created => drop(created?),
             }
         }
-        let only_this = DeleteParams {
-            preconditions: Some(Preconditions {
-                uid: Some(uid),
-                resource_version: None,
-            }),
-            ..DeleteParams::default()
-        };
+        let only_this = DeleteParams::default().preconditions(Preconditions {
+            uid: Some(uid),
+            resource_version: None,
+        });
         self.earlier.delete_opt(AUTHORITIES, &only_this).await?;
         info!("Secret {AUTHORITIES} moved to namespace {NAMESPACE}");
         Ok(Earlier::Gone)
