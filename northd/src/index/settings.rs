@@ -4,6 +4,7 @@
 //! indices. Hosts *take part* if they are connected to the pod network. A *tenant* is then a
 //! namespace with its own router.
 
+use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use ipnet::{IpNet, Ipv4Net};
 use weft_schema::internal::settings::Features;
 
 use super::config::{Config, ConfigError, HostConfig, Records};
-use super::ipam::addressing::Addressing;
+use super::ipam::addressing::{Addressing, ipv4_span};
 use super::ipam::span::Span;
 
 /// A checked configuration.
@@ -91,13 +92,6 @@ impl Settings {
         !self.join_cidrs.is_empty()
     }
 
-    /// Returns whether an address is in a network of external addresses, which nodes route to
-    /// Services.
-    pub(crate) fn is_for_services(&self, address: IpAddr) -> bool {
-        let mut networks = self.load_balancer_pool.iter().chain(&self.external_cidrs);
-        networks.any(|network| network.contains(&address))
-    }
-
     /// The reason why a Service cannot name an external address, with the remedy. `None` if it can.
     ///
     /// Without hosts, pods reach nothing outside the cluster. So a Service that names an address
@@ -109,7 +103,9 @@ impl Settings {
                 "{address} is refused: it is in {network}, which is for cluster addresses; choose one of loadBalancerPools or externalCIDRs"
             ));
         }
-        let is_permitted = !self.has_hosts() || self.is_for_services(address);
+        // Nodes route these networks to Services.
+        let mut routed = self.load_balancer_pool.iter().chain(&self.external_cidrs);
+        let is_permitted = !self.has_hosts() || routed.any(|it| it.contains(&address));
         (!is_permitted).then(|| {
             format!(
                 "{address} is refused: Services can only name addresses of loadBalancerPools and externalCIDRs; to allow it, add its network to externalCIDRs (--external-cidr), unless nodes have addresses there"
@@ -146,58 +142,51 @@ pub(crate) fn overlap(a: &IpNet, b: &IpNet) -> bool {
 }
 
 /// `a, b, c`.
-pub(crate) fn display_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+pub(crate) fn display_list(items: impl IntoIterator<Item: Display>) -> String {
     joined(items, ", ")
 }
 
 /// Returns the texts of the items, with a separator between them.
-pub(crate) fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
-    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(separator)
+pub(crate) fn joined(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
+    let mut text = String::new();
+    for (number, item) in items.into_iter().enumerate() {
+        let separator = if number == 0 { "" } else { separator };
+        let _ = write!(text, "{separator}{item}");
+    }
+    text
 }
 
 fn space(cluster_cidrs: &[IpNet]) -> Result<Span, ConfigError> {
-    let mut ipv4 = None;
-    let mut ipv6 = None;
-    for cidr in cluster_cidrs {
-        let (slot, longest) = match cidr {
-            IpNet::V4(_) => (&mut ipv4, 29),
-            IpNet::V6(_) => (&mut ipv6, 96),
-        };
-        if cidr.prefix_len() > longest {
-            let found = *cidr;
-            return Err(ConfigError::TooLong { found, longest });
-        }
-        if slot.replace(*cidr).is_some() {
-            return Err(ConfigError::SecondOfFamily(*cidr));
-        }
+    for (number, network) in cluster_cidrs.iter().enumerate() {
+        check_length(*network, 29)?;
+        check_families(cluster_cidrs.get(..=number).unwrap_or_default())?;
     }
-    match (ipv4, ipv6) {
-        (Some(IpNet::V4(network)), _) => {
-            let first = network.network().to_bits();
-            Ok(Span::containing(first, network.prefix_len()))
-        }
-        (None, Some(_)) => {
-            let (first, length) = INDICES_WITHOUT_IPV4;
-            Ok(Span::containing(first, length))
-        }
-        _ => Err(ConfigError::NoClusterCidr),
+    if cluster_cidrs.is_empty() {
+        return Err(ConfigError::NoClusterCidr);
     }
+    let (first, length) = INDICES_WITHOUT_IPV4;
+    Ok(ipv4_span(cluster_cidrs).unwrap_or(Span::containing(first, length)))
 }
 
 fn join_cidrs(hosts: Option<HostConfig>) -> Result<Vec<IpNet>, ConfigError> {
     let networks = hosts.map_or_else(Vec::new, |hosts| hosts.join_cidrs);
     for (number, network) in networks.iter().enumerate() {
         check_families(networks.get(..=number).unwrap_or_default())?;
-        let longest = match network {
-            IpNet::V4(_) => 28,
-            IpNet::V6(_) => 96,
-        };
-        if network.prefix_len() > longest {
-            let found = *network;
-            return Err(ConfigError::TooLong { found, longest });
-        }
+        check_length(*network, 28)?;
     }
     Ok(networks.iter().map(IpNet::trunc).collect())
+}
+
+/// Checks the length of a prefix. IPv6 has to leave 32 bits.
+fn check_length(found: IpNet, longest_ipv4: u8) -> Result<(), ConfigError> {
+    let longest = match found {
+        IpNet::V4(_) => longest_ipv4,
+        IpNet::V6(_) => 96,
+    };
+    match found.prefix_len() > longest {
+        true => Err(ConfigError::TooLong { found, longest }),
+        false => Ok(()),
+    }
 }
 
 fn check_families(networks: &[IpNet]) -> Result<(), ConfigError> {

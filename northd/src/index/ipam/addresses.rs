@@ -33,6 +33,7 @@ use uuid::Uuid;
 
 use self::domain::Domain;
 use self::space::{Held, Space};
+use super::addressing::ipv4_span;
 use super::record::{Allocation, Note, Record};
 use super::span::Span;
 use crate::diagnostic::Diagnostic;
@@ -162,11 +163,8 @@ impl Addresses {
             let reserved = domain.reserve(network, indices);
             reserved.map_err(|error| (indices, error))?;
         }
-        let space = Space::new(
-            network.clone(),
-            spec.clone(),
-            self.settings.features.pod_blocks,
-        );
+        let pod_blocks = self.settings.features.pod_blocks;
+        let space = Space::new(network.clone(), spec.clone(), pod_blocks);
         self.networks.insert(network.clone(), space);
         Ok(())
     }
@@ -176,7 +174,7 @@ impl Addresses {
         let Some(space) = self.networks.get(network) else {
             return;
         };
-        let ports = space.interfaces().map(|(it, _)| PortId::new(network, it));
+        let ports = space.held.keys().map(|it| PortId::new(network, it));
         for port in Vec::from_iter(ports) {
             self.release(&port);
             self.dirty.push(port);
@@ -204,11 +202,9 @@ impl Addresses {
     pub(crate) fn change_role(&mut self, settings: &Arc<Settings>, pods: &Pods) {
         self.settings = Arc::clone(settings);
         for (network, space) in &self.networks {
-            for (interface, _) in space.interfaces() {
+            for interface in space.held.keys() {
                 let port = PortId::new(network, interface);
-                let stored = pods.interface(&port).and_then(|it| it.stored.as_ref());
-                let both = self.allocation(&port).zip(stored);
-                if !both.is_some_and(|(has, stored)| has.is(stored)) {
+                if !self.is_stored(&port, pods) {
                     self.unstored.insert(port.clone());
                     self.dirty.push(port);
                 }
@@ -252,14 +248,11 @@ impl Addresses {
                 continue;
             };
             let space = self.networks.get_mut(&port.network);
-            let Some(held) = space.and_then(|it| it.held_mut(&port.interface)) else {
+            let Some(held) = space.and_then(|it| it.held.get_mut(&port.interface)) else {
                 continue;
             };
-            if !interface
-                .stored
-                .as_ref()
-                .is_some_and(|it| allocation.is(it))
-            {
+            let stored = interface.stored.as_ref();
+            if !stored.is_some_and(|it| allocation.is(it)) {
                 let uid = &held.request.uid;
                 let value = allocation.text(uid, &self.settings.router);
                 notes.push(Note::of_pod(&port.interface, uid, value));
@@ -269,6 +262,13 @@ impl Addresses {
             }
         }
         notes
+    }
+
+    /// Returns whether a port has an assignment, and its pod has stored that one.
+    fn is_stored(&self, port: &PortId, pods: &Pods) -> bool {
+        let stored = pods.interface(port).and_then(|it| it.stored.as_ref());
+        let both = self.allocation(port).zip(stored);
+        both.is_some_and(|(has, stored)| has.is(stored))
     }
 
     /// The assignment of a port, as its pod stores it.
@@ -300,7 +300,7 @@ impl Addresses {
     pub(crate) fn addresses_of(&self, port: &PortId) -> Vec<IpAddr> {
         let addresses = || {
             let (space, domain) = self.space(&port.network)?;
-            let index = space.held(&port.interface)?.place.index;
+            let index = space.held.get(&port.interface)?.place.index;
             Some(space.addresses(domain, index))
         };
         addresses().unwrap_or_default()
@@ -309,14 +309,14 @@ impl Addresses {
     /// The address of a port for its row, if the port exists.
     pub(crate) fn assignment(&self, port: &PortId) -> Option<Assignment> {
         let (space, domain) = self.space(&port.network)?;
-        let held = space.held(&port.interface).filter(|held| held.is_stored)?;
+        let held = self.held(port).filter(|held| held.is_stored)?;
         Some(Assignment {
             port: held.port,
             request: Arc::clone(&held.request),
             mac: held.mac(),
             addresses: space.addresses(domain, held.place.index),
             prefixed: space.prefixed(domain, held.place),
-            gateways: space.gateways(domain, held.place),
+            gateways: space.addresses(domain, held.place.gateway),
             identity: held.identity.as_ref().map(|it| it.text(&port.network)),
         })
     }
@@ -335,10 +335,9 @@ impl Addresses {
 
     /// UUIDs of the ports of pods on a network.
     pub(crate) fn ports_on(&self, network: &NetworkId) -> impl Iterator<Item = Uuid> {
-        let interfaces = self.networks.get(network).into_iter();
-        let held = interfaces.flat_map(|space| space.interfaces());
-        held.filter(|(_, held)| held.is_stored)
-            .map(|(_, held)| held.port)
+        let space = self.networks.get(network).into_iter();
+        let held = space.flat_map(|space| space.held.values());
+        held.filter(|held| held.is_stored).map(|held| held.port)
     }
 
     /// Returns whether a network has a port on its router. It has none while it has no gateway.
@@ -386,7 +385,7 @@ impl Addresses {
     }
 
     fn held(&self, port: &PortId) -> Option<&Held> {
-        self.networks.get(&port.network)?.held(&port.interface)
+        self.networks.get(&port.network)?.held.get(&port.interface)
     }
 
     fn space(&self, network: &NetworkId) -> Option<(&Space, &Domain)> {
@@ -406,13 +405,6 @@ impl Addresses {
 
     /// The part of a router's address space that subnets cover.
     fn indices(&self, subnets: &[IpNet]) -> Option<Span> {
-        let ipv4 = subnets.iter().find_map(|subnet| match subnet {
-            IpNet::V4(subnet) => {
-                let first = subnet.network().to_bits();
-                Some(Span::containing(first, subnet.prefix_len()))
-            }
-            IpNet::V6(_) => None,
-        });
         // An IPv6 subnet that overlaps the cluster's network covers the whole space: the index is
         // in the low bits.
         let ipv6 = || {
@@ -420,7 +412,7 @@ impl Addresses {
             let overlaps = |subnet: &&IpNet| cluster.iter().any(|cidr| overlap(cidr, subnet));
             subnets.iter().find(overlaps).map(|_| self.settings.space)
         };
-        ipv4.or_else(ipv6)
+        ipv4_span(subnets).or_else(ipv6)
     }
 }
 

@@ -65,6 +65,14 @@ impl Addressing {
     }
 }
 
+/// The span of the first IPv4 network among these.
+pub(crate) fn ipv4_span(networks: &[IpNet]) -> Option<Span> {
+    networks.iter().find_map(|network| match network {
+        IpNet::V4(network) => Some(Span::of(*network)),
+        IpNet::V6(_) => None,
+    })
+}
+
 /// The MAC address of an index: `0a:58` and its 32 bits.
 #[must_use]
 pub(crate) fn mac(index: u32) -> String {

@@ -31,6 +31,12 @@ pub(crate) fn address_at(network: &IpNet, offset: u64) -> IpAddr {
     }
 }
 
+/// Returns the number of bits that follow the prefix of a network.
+pub(crate) fn host_bits(network: &IpNet) -> u8 {
+    let all = network.max_prefix_len();
+    all.saturating_sub(network.prefix_len())
+}
+
 /// Namespace of the hashes. It must never change, because then the Services and hosts of existing
 /// clusters would get other addresses.
 const NUMBERS: Uuid = uuid::uuid!("c0a7b2c1-6d0e-4f51-9a3d-6f3f2f0a7d55");

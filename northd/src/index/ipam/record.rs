@@ -21,6 +21,7 @@ use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
 use crate::diagnostic::ObjectRef;
 use crate::index::objects::annotations::{self, ALLOCATION};
 use crate::index::objects::id::InterfaceId;
+use crate::index::settings::joined;
 use crate::index::topology::network_spec::NetworkSpec;
 use crate::index::workloads::identity::Digest;
 
@@ -179,19 +180,15 @@ impl Allocation {
             IpAddr::V4(_) => length,
             IpAddr::V6(_) => length.saturating_add(INDEX_BEGINS),
         });
+        let usual = NetworkSpec::without_subnets(router);
+        let network = self.network.filter(|it| *it != usual);
         let written = Written {
             address: match length {
                 Some(length) => format!("{}/{length}", self.address),
                 None => self.address.to_string(),
             },
             mac: self.mac,
-            network: self
-                .network
-                .filter(|it| *it != NetworkSpec::without_subnets(router))
-                .map(|it| {
-                    let subnets: Vec<String> = it.subnets.iter().map(ToString::to_string).collect();
-                    format!("{} {}", it.router, subnets.join(","))
-                }),
+            network: network.map(|it| format!("{} {}", it.router, joined(&it.subnets, ","))),
             labels: self.labels,
             uid: uid.to_owned(),
         };

@@ -30,6 +30,12 @@ impl Span {
         }
     }
 
+    /// The span of an IPv4 network.
+    #[must_use]
+    pub(crate) fn of(network: Ipv4Net) -> Self {
+        Self::containing(network.network().to_bits(), network.prefix_len())
+    }
+
     /// The first index.
     #[must_use]
     pub(crate) fn first(self) -> u32 {
@@ -64,7 +70,7 @@ impl Span {
     pub(crate) fn split(self, length: u8) -> impl Iterator<Item = Self> {
         let whole = Ipv4Net::new_assert(self.base.into(), self.length);
         let parts = whole.subnets(length.min(32)).into_iter().flatten();
-        parts.map(|part| Self::containing(part.network().to_bits(), part.prefix_len()))
+        parts.map(Self::of)
     }
 }
 

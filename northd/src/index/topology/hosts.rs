@@ -25,7 +25,7 @@ use k8s_openapi::api::core::v1 as core;
 
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::config::Records;
-use crate::index::ipam::choice::{address_at, choose};
+use crate::index::ipam::choice::{address_at, choose, host_bits};
 use crate::index::ipam::record::Note;
 use crate::index::ipam::span::Span;
 use crate::index::objects::annotations::HOST_ADDRESS;
@@ -292,14 +292,8 @@ impl Hosts {
 
     /// Number of addresses for hosts: all but the network's, the router's and the last.
     fn count(&self) -> u64 {
-        let networks = self.settings.join_cidrs.iter();
-        let bits = networks.map(|network| {
-            let bits = network
-                .max_prefix_len()
-                .saturating_sub(network.prefix_len());
-            bits.min(32)
-        });
-        let size = 1_u64 << bits.min().unwrap_or(0);
+        let bits = self.settings.join_cidrs.iter().map(host_bits).min();
+        let size = 1_u64 << bits.unwrap_or(0).min(32);
         size.saturating_sub(FIRST).saturating_sub(1)
     }
 }

@@ -80,10 +80,7 @@ impl Declaration {
         let subnets = match subnets_of_plugin(config) {
             Ok(None) => return Self::None,
             Ok(Some(list)) => read_subnets(&list, &mut refuse),
-            Err(message) => {
-                refuse(message);
-                Vec::new()
-            }
+            Err(message) => return Self::Refused(vec![network.problem(SUBNETS, message)]),
         };
         let router = network.to_string().into();
         match problems.is_empty() {
@@ -96,22 +93,14 @@ impl Declaration {
 fn read_subnets(list: &str, refuse: &mut impl FnMut(String)) -> Vec<IpNet> {
     let mut subnets: Vec<IpNet> = Vec::new();
     for text in list.split(',').map(str::trim) {
-        let subnet = match subnet(text) {
-            Ok(subnet) => subnet,
-            Err(message) => {
-                refuse(message);
-                continue;
+        match subnet(text) {
+            Ok(subnet) if subnets.iter().any(|it| is_ipv4(it) == is_ipv4(&subnet)) => {
+                refuse(format!(
+                    "{subnet}: a second subnet of its family; at most one IPv4 and one IPv6 subnet"
+                ));
             }
-        };
-        if subnets
-            .iter()
-            .any(|other| is_ipv4(other) == is_ipv4(&subnet))
-        {
-            refuse(format!(
-                "{subnet}: a second subnet of its family; at most one IPv4 and one IPv6 subnet"
-            ));
-        } else {
-            subnets.push(subnet);
+            Ok(subnet) => subnets.push(subnet),
+            Err(message) => refuse(message),
         }
     }
     // Addresses are listed in the order of the subnets, IPv4 first.
@@ -172,11 +161,7 @@ fn subnet(text: &str) -> Result<IpNet, String> {
     let special = match address {
         IpAddr::V4(address) => {
             let [first, ..] = address.octets();
-            address.is_loopback()
-                || address.is_multicast()
-                || address.is_link_local()
-                || first == 0
-                || first >= 240
+            first == 0 || address.is_loopback() || address.is_link_local() || first >= 224
         }
         IpAddr::V6(address) => {
             address.is_loopback()

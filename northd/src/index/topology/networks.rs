@@ -346,12 +346,7 @@ impl Networks {
             return None;
         }
         let has = self.spec(network);
-        let stored = || {
-            let mut stored = pods
-                .on_network(network)
-                .filter_map(|(_, it)| it.stored.as_ref());
-            stored.find_map(|stored| stored.network.as_ref())
-        };
+        let stored = || pods.stored_on(network).find_map(|it| it.network.as_ref());
         let in_force = match self.settings.records {
             Records::Rows => has.filter(|_| matches!(asked, Declaration::Refused(_))),
             Records::Annotations => has.or_else(stored),
@@ -371,10 +366,7 @@ impl Networks {
             Declaration::Network(spec) => &spec.subnets,
             Declaration::Refused(_) | Declaration::None => &[],
         };
-        let stored = pods
-            .on_network(network)
-            .filter_map(|(_, it)| it.stored.as_ref());
-        let mut addresses = stored.map(|stored| stored.address);
+        let mut addresses = pods.stored_on(network).map(|stored| stored.address);
         self.in_force(network, &asked, pods).is_some()
             || addresses.any(|it| subnets.iter().any(|subnet| subnet.contains(&it)))
     }

@@ -225,6 +225,12 @@ impl Pods {
         interfaces.map(|(id, interface)| (id, &**interface))
     }
 
+    /// The assignments that the pods on a network have stored.
+    pub(crate) fn stored_on(&self, network: &NetworkId) -> impl Iterator<Item = &Allocation> {
+        let interfaces = self.on_network(network);
+        interfaces.filter_map(|(_, it)| it.stored.as_ref())
+    }
+
     /// The ports on any of these nodes, in no particular order.
     pub(crate) fn on_nodes(&self, nodes: &BTreeSet<Arc<str>>) -> impl Iterator<Item = PortId> {
         self.interfaces.iter().flat_map(|(network, interfaces)| {

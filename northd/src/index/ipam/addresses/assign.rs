@@ -158,7 +158,7 @@ impl Addresses {
             port: uuid,
             is_stored: self.settings.records == Records::Rows,
         };
-        space.insert(port.interface.clone(), held);
+        space.held.insert(port.interface.clone(), held);
         match self.settings.records {
             Records::Rows => self.touched.push(port.clone()),
             Records::Annotations | Records::Others => _ = self.unstored.insert(port.clone()),
@@ -177,14 +177,9 @@ impl Addresses {
             // annotations, no new request does.
             _ => interface.spec.is_of(&held.request),
         };
-        let is_stored = || {
-            let has = self.allocation(port);
-            let stored = interface.stored.as_ref();
-            has.zip(stored).is_some_and(|(has, stored)| has.is(stored))
-        };
         is_same_pod
             && hosts.has_node(&held.request.node)
-            && (self.settings.records != Records::Others || is_stored())
+            && (self.settings.records != Records::Others || self.is_stored(port, pods))
     }
 
     /// The address that a port had, with the length of its block.

@@ -83,6 +83,14 @@ pub(super) struct BlockAddress {
 }
 
 impl Block {
+    fn address(&self, index: u32) -> BlockAddress {
+        BlockAddress {
+            index,
+            gateway: self.span.first(),
+            length: self.span.length(),
+        }
+    }
+
     /// The error for a pod of another network or node that asks for an address in the block.
     fn refusal(&self) -> DomainError {
         DomainError::OtherBlock {
@@ -138,11 +146,7 @@ impl Domain {
         };
         let block = self.blocks.get_mut(&first).ok_or(DomainError::UsedUp)?;
         let index = block.pool.take().ok_or(DomainError::UsedUp)?;
-        Ok(BlockAddress {
-            index,
-            gateway: first,
-            length: block.span.length(),
-        })
+        Ok(block.address(index))
     }
 
     /// Takes this address. If it is in no block yet, a block of `length` bits is taken for it, or a
@@ -166,11 +170,7 @@ impl Domain {
         };
         let block = self.blocks.get_mut(&first).ok_or(DomainError::UsedUp)?;
         if block.pool.claim(index) {
-            return Ok(BlockAddress {
-                index,
-                gateway: first,
-                length: block.span.length(),
-            });
+            return Ok(block.address(index));
         }
         let error = match block.pool.is_taken(index) {
             true => DomainError::Taken,

@@ -34,7 +34,8 @@ pub(super) struct Space {
     subnets: Option<SubnetPool>,
     /// True if new pods get single addresses, and not those of a block of this network.
     takes_singles: bool,
-    held: BTreeMap<InterfaceId, Held>,
+    /// All interfaces that have an address.
+    pub(super) held: BTreeMap<InterfaceId, Held>,
 }
 
 /// The assignment of an interface.
@@ -56,7 +57,7 @@ pub(super) struct Held {
 pub(super) struct Place {
     pub(super) index: u32,
     /// Index of its gateway.
-    gateway: u32,
+    pub(super) gateway: u32,
     /// Length of its block, in bits of the index; [`SINGLE`] without a block; `None` in a subnet.
     pub(super) block_length: Option<u8>,
 }
@@ -88,23 +89,6 @@ impl Space {
             spec,
             held: BTreeMap::new(),
         }
-    }
-
-    pub(super) fn held(&self, interface: &InterfaceId) -> Option<&Held> {
-        self.held.get(interface)
-    }
-
-    pub(super) fn held_mut(&mut self, interface: &InterfaceId) -> Option<&mut Held> {
-        self.held.get_mut(interface)
-    }
-
-    /// All interfaces that have an address.
-    pub(super) fn interfaces(&self) -> impl Iterator<Item = (&InterfaceId, &Held)> {
-        self.held.iter()
-    }
-
-    pub(super) fn insert(&mut self, interface: InterfaceId, held: Held) {
-        self.held.insert(interface, held);
     }
 
     /// Releases the address of an interface; `false` if it has none.
@@ -150,24 +134,11 @@ impl Space {
         request: &Request,
         settings: &Settings,
     ) -> Result<Place, Diagnostic> {
-        match self.subnets.is_some() {
-            true => self.take_in_subnet(domain, interface, request),
-            false => self.take_in_block(domain, interface, request, settings),
-        }
-    }
-
-    fn take_in_subnet(
-        &mut self,
-        domain: &mut Domain,
-        interface: &InterfaceId,
-        request: &Request,
-    ) -> Result<Place, Diagnostic> {
-        let owner = self.id.described();
         let Some(pool) = &mut self.subnets else {
-            let message = format!("{owner} has no subnet");
-            return Err(interface.problem("", message));
+            return self.take_in_block(domain, interface, request, settings);
         };
-        let subnets = display_list(pool.subnets());
+        let owner = self.id.described();
+        let subnets = display_list(&pool.subnets);
         if request.addresses.is_empty() {
             let taken = pool.take(domain);
             return taken.map(|index| in_subnet(pool, index)).map_err(|_| {
@@ -184,7 +155,7 @@ impl Space {
         let whole = format!("the subnets {subnets} of {owner}");
         let refuse = |message| interface.problem(annotations::field(ADDRESSES), message);
         let index = |address| pool.index(address);
-        let index = common_index(request, pool.addressing(), index, &whole).map_err(refuse)?;
+        let index = common_index(request, pool.addressing, index, &whole).map_err(refuse)?;
         let error = match pool.claim(domain, index) {
             Ok(()) => return Ok(in_subnet(pool, index)),
             Err(error) => error,
@@ -293,7 +264,7 @@ impl Space {
     /// The addresses of an index, IPv4 first.
     pub(super) fn addresses(&self, domain: &Domain, index: u32) -> Vec<IpAddr> {
         let addressing = match &self.subnets {
-            Some(pool) => pool.addressing(),
+            Some(pool) => pool.addressing,
             None => domain.addressing(),
         };
         addressing.addresses(index).collect()
@@ -305,10 +276,6 @@ impl Space {
             Some(pool) => pool.prefixed(place.index).collect(),
             None => domain.addressing().prefixed(place.index, 32).collect(),
         }
-    }
-
-    pub(super) fn gateways(&self, domain: &Domain, place: Place) -> Vec<IpAddr> {
-        self.addresses(domain, place.gateway)
     }
 
     /// Returns whether the network has a gateway, and so a port on its router.

@@ -8,35 +8,30 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use thiserror::Error;
 
 use super::{Domain, Pool};
-use crate::index::ipam::addressing::Addressing;
+use crate::index::ipam::addressing::{Addressing, ipv4_span};
 
 /// The addresses of one network with subnets.
 #[derive(Clone, Debug)]
 pub(super) struct SubnetPool {
-    subnets: Vec<IpNet>,
-    addressing: Addressing,
+    pub(super) subnets: Vec<IpNet>,
+    pub(super) addressing: Addressing,
     gateway: u32,
     /// `None` without IPv4: the domain counts indices.
     pool: Option<Pool>,
 }
 
 /// Why an address is not available.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SubnetError {
     /// None is left.
-    #[error("no free address is left")]
     Full,
     /// Not in the subnet, or not an address that a host can have.
-    #[error("the address is outside the subnet")]
     Outside,
     /// It is the gateway's.
-    #[error("the address is the gateway's")]
     Gateway,
     /// Another port has it.
-    #[error("the address is held by another port")]
     Taken,
 }
 
@@ -46,14 +41,10 @@ impl SubnetPool {
     #[must_use]
     pub(super) fn new(subnets: &[IpNet]) -> Option<Self> {
         let addressing = Addressing::of(subnets);
-        let ipv4 = subnets.iter().find_map(|subnet| match subnet {
-            IpNet::V4(subnet) => Some(*subnet),
-            IpNet::V6(_) => None,
-        });
-        let (gateway, pool) = match ipv4 {
+        let (gateway, pool) = match ipv4_span(subnets) {
             Some(subnet) => {
-                let gateway = subnet.network().to_bits().checked_add(1)?;
-                let last = subnet.broadcast().to_bits().checked_sub(1)?;
+                let gateway = subnet.first().checked_add(1)?;
+                let last = subnet.last().checked_sub(1)?;
                 (gateway, Some(Pool::new(gateway.checked_add(1)?, last)))
             }
             None => (1, None),
@@ -129,21 +120,9 @@ impl SubnetPool {
         })
     }
 
-    /// How indices and addresses belong together.
-    #[must_use]
-    pub(super) fn addressing(&self) -> Addressing {
-        self.addressing
-    }
-
     /// Index of the gateway.
     #[must_use]
     pub(super) fn gateway(&self) -> u32 {
         self.gateway
-    }
-
-    /// The subnets.
-    #[must_use]
-    pub(super) fn subnets(&self) -> &[IpNet] {
-        &self.subnets
     }
 }

@@ -118,11 +118,7 @@ impl Node {
         if self.has_other_system {
             let message =
                 "is not linux, so weft leaves the node out; its pods need another network";
-            return vec![Diagnostic::new(
-                ObjectRef::node(name),
-                SYSTEM,
-                message.to_owned(),
-            )];
+            return vec![Diagnostic::new(ObjectRef::node(name), SYSTEM, message)];
         }
         // Without an API server, the nodes file has the addresses.
         if self.addresses.is_empty() && !settings.derives_endpoints {
@@ -172,16 +168,12 @@ fn addresses_of_type(node: &core::Node, kind: &str) -> impl Iterator<Item = IpAd
 
 fn span(network: IpNet, settings: &Settings) -> Option<Span> {
     match network {
-        IpNet::V4(network) if settings.addressing.ipv4 => {
-            let first = network.network().to_bits();
-            Some(Span::containing(first, network.prefix_len()))
-        }
+        IpNet::V4(network) => settings.addressing.ipv4.then(|| Span::of(network)),
         IpNet::V6(network) => {
             let length = network.prefix_len().checked_sub(96)?;
             let first = settings.addressing.index(network.network().into())?;
             Some(Span::containing(first, length))
         }
-        IpNet::V4(_) => None,
     }
 }
 
