@@ -259,7 +259,7 @@ impl Index {
     pub(crate) fn update_routes(&mut self, table: &mut edge::bgp::RouteTable) -> bool {
         let blocks = |wants_all| self.addresses.take_blocks(wants_all);
         let around = (&self.hosts, self.pools.routed());
-        let selected = self.services.announcements_mut().take_selected();
+        let selected = self.services.announcements.take_selected();
         let has_other_services = !selected.is_empty();
         table.set_selected(selected);
         self.bgp.update(table, around, blocks) || has_other_services

@@ -87,7 +87,7 @@ pub(crate) struct Services {
     /// The objects of the Services that may use a pool. They are parsed again when pools change.
     /// Empty unless weft announces addresses, because only then can pools change.
     exposed: BTreeMap<ServiceId, Arc<core::Service>>,
-    announcements: Announcements,
+    pub(super) announcements: Announcements,
     slices: Slices,
     /// Headless Services with a selector. They have no rows, and only traces need them.
     headless: BTreeMap<ServiceId, Headless>,
@@ -105,7 +105,7 @@ pub(crate) struct Services {
     waiting: BTreeMap<IpNet, BTreeSet<ServiceId>>,
     /// Services for which the load balancer addresses in the status may be outdated.
     unstored: BTreeSet<ServiceId>,
-    rows: ServiceRows,
+    pub(super) rows: ServiceRows,
     /// Cluster addresses of the cluster's DNS.
     dns: Vec<IpAddr>,
 }
@@ -302,13 +302,9 @@ impl Services {
         self.mark_selectors_dirty(selectors.collect::<BTreeSet<_>>());
         let services: Vec<ServiceId> = self.slices.on_nodes(nodes).collect();
         self.mark_dirty(services);
-        let is_checked = |entry: &Entry| {
-            entry
-                .spec
-                .as_ref()
-                .is_some_and(|it| it.health_port.is_some() || it.source_ranges.is_some())
-        };
-        let checked = self.entries.iter().filter(|(_, entry)| is_checked(entry));
+        let is_checked = |it: &Spec| it.health_port.is_some() || it.source_ranges.is_some();
+        let entries = self.entries.iter();
+        let checked = entries.filter(|(_, it)| it.spec.as_ref().is_some_and(is_checked));
         self.dirty.extend(checked.map(|(id, _)| id.clone()));
     }
 
@@ -501,19 +497,6 @@ impl Services {
     /// Cluster addresses of the cluster's DNS.
     pub(crate) fn dns(&self) -> &[IpAddr] {
         &self.dns
-    }
-
-    /// The rows of all Services.
-    pub(crate) fn rows(&self) -> &ServiceRows {
-        &self.rows
-    }
-
-    pub(crate) fn rows_mut(&mut self) -> &mut ServiceRows {
-        &mut self.rows
-    }
-
-    pub(crate) fn announcements_mut(&mut self) -> &mut Announcements {
-        &mut self.announcements
     }
 
     /// Returns the address families that the cluster has, IPv4 first.

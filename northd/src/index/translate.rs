@@ -198,7 +198,7 @@ impl Index {
     /// those that have become ready or unready.
     fn translate_holders(&mut self, mut nodes: BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
         nodes.append(&mut self.holders.take_changed_nodes());
-        let announcements = self.services.announcements_mut();
+        let announcements = &mut self.services.announcements;
         announcements.translate(&nodes, &self.hosts, &mut self.holders, &mut self.problems);
         nodes
     }
@@ -243,7 +243,7 @@ impl Index {
     fn update_rows(&mut self, mut touched: Touched) -> Vec<Delta> {
         let router = &self.settings.router;
         let groups = GroupId::Hosts(Arc::clone(router));
-        let groups = self.services.rows().groups_of_switch(&groups);
+        let groups = self.services.rows.groups_of_switch(&groups);
         // Rows for the pods of another CNI plugin that weft replaces. Their routes follow from the
         // changed hosts, which `Hosts::take_rows` forgets.
         let mut of_hosts = self.migration.take_rows(&self.hosts);
@@ -251,7 +251,7 @@ impl Index {
         if !of_hosts.is_empty() {
             touched.routers.insert(Arc::clone(router));
         }
-        let of_services = self.services.rows_mut();
+        let of_services = &mut self.services.rows;
         touched.rows = of_services.take_changed();
         touched.rows.extend(of_hosts);
         touched.rows.extend(self.holders.take_rows());
@@ -259,13 +259,8 @@ impl Index {
         touched.of_policies = self.policies.take_rows(&self.labels);
         touched.groups = of_services.take_groups();
         let cluster = cluster!(self);
-        let services = &self.services;
-        self.rows.update(
-            touched,
-            &cluster,
-            services.rows(),
-            services.dns(),
-            self.egress.lists(),
-        )
+        let (services, dns) = (&self.services.rows, self.services.dns());
+        let egress = self.egress.lists();
+        self.rows.update(touched, &cluster, services, dns, egress)
     }
 }

@@ -33,7 +33,7 @@ use ipnet::IpNet;
 
 use self::plan::Plan;
 use self::spec::Content;
-use super::metallb::{Objects, Written};
+use super::metallb::Objects;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::problems::{Problems, Subject};
 use crate::index::settings::Settings;
@@ -48,7 +48,7 @@ pub(crate) use self::table::{RoutedPools, Selected};
 /// The objects that configure BGP, and the plan that follows from them.
 #[derive(Debug, Default)]
 pub(crate) struct Bgp {
-    objects: Objects<Content>,
+    pub(in crate::index) objects: Objects<Content>,
     plan: Arc<Plan>,
     /// Nodes that have changed since [`Bgp::update`]. Empty without sessions.
     changed_nodes: BTreeSet<Arc<str>>,
@@ -58,19 +58,10 @@ pub(crate) struct Bgp {
 pub(crate) type Blocks = Vec<(IpNet, Option<Arc<str>>)>;
 
 impl Bgp {
-    /// Adds or replaces an object.
-    pub(crate) fn apply(&mut self, reference: &ObjectRef, written: Written<spec::Content>) {
-        self.objects.apply(reference, written);
-    }
-
     pub(crate) fn remove(&mut self, reference: &ObjectRef, problems: &mut Problems) {
         self.objects.remove(reference);
         problems.set(Subject::Bgp(reference.clone()), Vec::new());
         problems.set(Subject::Pool(reference.clone()), Vec::new());
-    }
-
-    pub(crate) fn references(&self) -> impl Iterator<Item = &ObjectRef> {
-        self.objects.all.keys()
     }
 
     pub(crate) fn has_bfd(&self) -> bool {

@@ -31,8 +31,9 @@ use uuid::Uuid;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::internal::kinds::CustomKind;
 
-use self::spec::Written;
+use self::spec::Content;
 use super::holders::Holders;
+use super::metallb::Written;
 use super::pools::Pools;
 use crate::diagnostic::ObjectRef;
 use crate::index::cluster::Cluster;
@@ -71,7 +72,7 @@ pub(crate) struct Egress {
 
 #[derive(Debug)]
 struct Entry {
-    written: Written,
+    written: Written<Content>,
     selector: Option<SelectorId>,
     accepted: Vec<IpAddr>,
     /// The field of each other address, and the reason.
@@ -84,17 +85,14 @@ struct Entry {
 
 impl Egress {
     /// Adds or replaces an object.
-    pub(crate) fn apply(&mut self, name: &str, written: Written, labels: &mut Labels) {
+    pub(crate) fn apply(&mut self, name: &str, written: Written<Content>, labels: &mut Labels) {
         let name: Arc<str> = name.into();
-        if self
-            .objects
-            .get(&name)
-            .is_some_and(|it| it.written == written)
-        {
+        if self.objects.get(&name).map(|it| &it.written) == Some(&written) {
             return;
         }
+        let selector = written.content.selector.clone();
         let entry = Entry {
-            selector: written.selector.clone().map(|it| labels.select(it)),
+            selector: selector.map(|it| labels.select(it)),
             written,
             accepted: Vec::new(),
             refused: Vec::new(),
@@ -160,7 +158,7 @@ impl Egress {
         let mut owners: BTreeMap<IpAddr, Arc<str>> = BTreeMap::new();
         for (name, entry) in objects {
             let (mut accepted, mut refused) = (Vec::new(), Vec::new());
-            for (field, address) in &entry.written.addresses {
+            for (field, address) in &entry.written.content.addresses {
                 let obstacle = if !settings.features.announces() {
                     Some("announce (--announce) is none".to_owned())
                 } else if !hosts.has_switch() {
@@ -178,10 +176,8 @@ impl Egress {
                 };
                 match obstacle {
                     Some(why) => {
-                        refused.push((
-                            field.clone(),
-                            format!("{address} is left out, because {why}"),
-                        ));
+                        let message = format!("{address} is left out, because {why}");
+                        refused.push((field.clone(), message));
                     }
                     None => {
                         owners.insert(*address, Arc::clone(name));

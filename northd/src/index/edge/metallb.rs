@@ -19,7 +19,7 @@ pub(crate) struct Objects<C> {
     pub(crate) is_dirty: bool,
 }
 
-/// A parsed object.
+/// A parsed object of one of these kinds, or an EgressIP.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Written<C> {
     pub(crate) created: Option<Timestamp>,

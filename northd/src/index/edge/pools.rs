@@ -25,7 +25,7 @@ use weft_schema::internal::AddressRange;
 
 use self::metallb::{Content, WrittenPool};
 use super::bgp::{RoutedPools, Rule};
-use super::metallb::{Advertisement, Objects, Written};
+use super::metallb::{Advertisement, Objects};
 use crate::diagnostic::ObjectRef;
 use crate::index::objects::document::Problem;
 use crate::index::problems::{Problems, Subject};
@@ -40,7 +40,7 @@ pub(crate) struct Pools {
     settings: Arc<Settings>,
     /// Networks of the pods of another pod network, during a migration.
     old_cidrs: Vec<IpNet>,
-    objects: Objects<Content>,
+    pub(in crate::index) objects: Objects<Content>,
     /// Nodes with an address for which a range was refused.
     obstacles: BTreeSet<Arc<str>>,
     /// The pools in force, in the order in which Services try them.
@@ -66,18 +66,9 @@ impl Pools {
         }
     }
 
-    /// Adds or replaces an object.
-    pub(crate) fn apply(&mut self, reference: &ObjectRef, written: Written<metallb::Content>) {
-        self.objects.apply(reference, written);
-    }
-
     pub(crate) fn remove(&mut self, reference: &ObjectRef, problems: &mut Problems) {
         self.objects.remove(reference);
         problems.set(Subject::Pool(reference.clone()), Vec::new());
-    }
-
-    pub(crate) fn references(&self) -> impl Iterator<Item = &ObjectRef> {
-        self.objects.all.keys()
     }
 
     /// Returns the pools in force, in the order in which Services try them.

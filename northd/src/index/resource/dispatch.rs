@@ -31,7 +31,7 @@ use crate::index::workloads::guests::{self, GuestMac};
 pub(super) enum Content {
     Pool(Written<pools::metallb::Content>),
     Bgp(Written<bgp::spec::Content>),
-    Egress(egress::spec::Written),
+    Egress(Written<egress::spec::Content>),
     Guest(GuestMac),
 }
 
@@ -66,7 +66,7 @@ impl Resource {
             CustomKind::BFDProfile => bgp(bgp::spec::read_profile),
             CustomKind::Community => bgp(bgp::spec::read_aliases),
             CustomKind::BGPPeer => bgp(bgp::spec::read_peer),
-            CustomKind::EgressIP => Content::Egress(egress::spec::Written::read(&document)),
+            CustomKind::EgressIP => Content::Egress(Written::read(&document, egress::spec::read)),
             CustomKind::VirtualMachineInstance => Content::Guest(guests::read_mac(&document)),
         };
         Self::Custom(Box::new(Custom {
@@ -113,8 +113,8 @@ impl Index {
         // namespace. Any other is stored without effect, with the reason as its problem.
         let refusal = || metallb::refusal(&self.settings, &self.own_namespace, &reference);
         match object.content {
-            Content::Pool(written) => self.pools.apply(&reference, written.unless(refusal())),
-            Content::Bgp(written) => self.bgp.apply(&reference, written.unless(refusal())),
+            Content::Pool(it) => self.pools.objects.apply(&reference, it.unless(refusal())),
+            Content::Bgp(it) => self.bgp.objects.apply(&reference, it.unless(refusal())),
             Content::Egress(written) => {
                 (self.egress).apply(&reference.name, written, &mut self.labels);
             }
@@ -228,8 +228,8 @@ impl Index {
             .chain(slices)
             .chain(policies)
             .chain(nodes)
-            .chain(self.pools.references().cloned())
-            .chain(self.bgp.references().cloned())
+            .chain(self.pools.objects.all.keys().cloned())
+            .chain(self.bgp.objects.all.keys().cloned())
             .chain(self.egress.references())
             .chain(self.guests.references().cloned())
             .chain(self.problems.foreign().cloned())

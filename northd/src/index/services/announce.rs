@@ -110,8 +110,7 @@ impl Announcements {
         for address in dirty {
             let mut wishes = self.wishes.get(&address).map_or(&[][..], Vec::as_slice);
             self.of_nodes.remove(&address);
-            let mut all = hosts.nodes().values();
-            if !wishes.is_empty() && all.any(|node| node.addresses.contains(&address.0)) {
+            if !wishes.is_empty() && hosts.node_with(address.0).is_some() {
                 self.of_nodes.insert(address);
                 wishes = &[];
             }
@@ -197,12 +196,8 @@ impl Wish {
         match &self.local {
             Some(local) => local.contains(node),
             None => {
-                let audiences = &self.audiences(node, hosts);
-                holders.depends_on(
-                    self.announced(),
-                    (node, self.allows(node, hosts)),
-                    audiences,
-                )
+                let changed = (node, self.allows(node, hosts));
+                holders.depends_on(self.announced(), changed, &self.audiences(node, hosts))
             }
         }
     }

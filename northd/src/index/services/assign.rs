@@ -22,7 +22,7 @@ use super::claim::{Claim, Claims, Origin};
 use super::sharing::Sharer;
 use super::spec::{Family, NodePort, Port, Source, Spec};
 use crate::index::edge::pools::Pool;
-use crate::index::ipam::choice::{address_at, choose};
+use crate::index::ipam::choice::{address_at, choose, host_bits};
 use crate::index::objects::id::ServiceId;
 use crate::index::objects::protocol::Protocol;
 use crate::index::settings::Settings;
@@ -291,15 +291,6 @@ impl Spec {
     }
 }
 
-/// Returns those of `families` for which `networks` has a network.
-fn families_of(families: &[Family], networks: &[IpNet]) -> Vec<Family> {
-    let has = |family: &&Family| {
-        let mut networks = networks.iter();
-        networks.any(|network| Family::of(network.addr()) == **family)
-    };
-    families.iter().filter(has).copied().collect()
-}
-
 /// Chooses one address of each family, all at the same offset in their networks. Skips the first
 /// [`RESERVED`] addresses, but at most a sixteenth of the network. The result is empty if no offset
 /// is free in all families.
@@ -309,18 +300,13 @@ fn choose_addresses(
     families: &[Family],
     is_free: impl Fn(IpAddr) -> bool,
 ) -> Vec<IpAddr> {
-    let families = families_of(families, networks);
     let of_family = |family: &Family| {
         let mut networks = networks.iter();
         networks.find(|network| Family::of(network.addr()) == *family)
     };
     let networks: Vec<&IpNet> = families.iter().filter_map(of_family).collect();
-    let sizes = networks.iter().map(|network| {
-        let bits = network
-            .max_prefix_len()
-            .saturating_sub(network.prefix_len());
-        1_u64.checked_shl(u32::from(bits)).unwrap_or(u64::MAX)
-    });
+    let bits = networks.iter().map(|it| u32::from(host_bits(it)));
+    let sizes = bits.map(|bits| 1_u64.checked_shl(bits).unwrap_or(u64::MAX));
     let Some(size) = sizes.min() else {
         return Vec::new();
     };

@@ -44,47 +44,34 @@ pub(crate) fn add(endpoints: &mut Endpoints, at: (IpAddr, u16), endpoint: Endpoi
     }
 }
 
+fn of_family(
+    endpoints: &Endpoints,
+    family: Family,
+) -> impl Iterator<Item = (&(IpAddr, u16), &Endpoint)> + Clone {
+    let all = endpoints.iter();
+    all.filter(move |((address, _), _)| Family::of(*address) == family)
+}
+
 /// Returns the ready endpoints of one family, or those of the last resort if none is ready.
 pub(crate) fn usable(endpoints: &Endpoints, family: Family) -> Vec<(IpAddr, u16)> {
-    let of_family = || {
-        endpoints
-            .iter()
-            .filter(move |((address, _), _)| Family::of(*address) == family)
-    };
-    let ready: Vec<_> = of_family()
-        .filter(|(_, endpoint)| endpoint.is_ready)
-        .map(|(at, _)| *at)
-        .collect();
-    if !ready.is_empty() {
-        return ready;
-    }
-    of_family()
-        .filter(|(_, endpoint)| endpoint.is_last_resort)
-        .map(|(at, _)| *at)
-        .collect()
+    let all = of_family(endpoints, family);
+    let has_ready = all.clone().any(|(_, it)| it.is_ready);
+    let used = all.filter(|(_, it)| it.is_ready || !has_ready && it.is_last_resort);
+    used.map(|(at, _)| *at).collect()
 }
 
 /// Like [`usable`], for the traffic policy `Local`. Each node applies the rule to its own
 /// endpoints, so the result also has the last resort of every node without a ready endpoint.
 pub(crate) fn usable_locally(endpoints: &Endpoints, family: Family) -> Vec<(IpAddr, u16)> {
-    let mut used: BTreeSet<(IpAddr, u16)> = usable(endpoints, family).into_iter().collect();
-    let of_family = endpoints
-        .iter()
-        .filter(|((address, _), _)| Family::of(*address) == family);
-    let ready_on: BTreeSet<Option<&Arc<str>>> = of_family
-        .clone()
-        .filter(|(_, endpoint)| endpoint.is_ready)
-        .map(|(_, endpoint)| endpoint.node.as_ref())
-        .collect();
-    used.extend(
-        of_family
-            .filter(|(_, endpoint)| {
-                endpoint.is_last_resort
-                    && endpoint.node.is_some()
-                    && !ready_on.contains(&endpoint.node.as_ref())
-            })
-            .map(|(at, _)| *at),
-    );
+    let mut used = BTreeSet::from_iter(usable(endpoints, family));
+    let ready = of_family(endpoints, family).filter(|(_, it)| it.is_ready);
+    let ready_on = BTreeSet::from_iter(ready.map(|(_, it)| &it.node));
+    for (at, endpoint) in of_family(endpoints, family) {
+        if endpoint.is_last_resort && endpoint.node.is_some() && !ready_on.contains(&endpoint.node)
+        {
+            used.insert(*at);
+        }
+    }
     used.into_iter().collect()
 }
 
@@ -119,12 +106,8 @@ pub(crate) fn hints<'a>(
 ) -> Placement {
     let mut placement = Placement::default();
     for family in families {
-        let ready = endpoints
-            .clone()
-            .flatten()
-            .filter(|((address, _), endpoint)| {
-                endpoint.is_ready && Family::of(*address) == *family
-            });
+        let all = endpoints.clone().flat_map(|it| of_family(it, *family));
+        let ready = all.filter(|(_, endpoint)| endpoint.is_ready);
         let has_zones = ready.clone().all(|(_, ready)| !ready.for_zones.is_empty());
         let has_nodes = ready.clone().all(|(_, ready)| !ready.for_nodes.is_empty());
         for ((address, _), endpoint) in ready {

@@ -14,6 +14,8 @@ use weft_schema::service::NODE_PORTS;
 use crate::index::Index;
 use crate::index::objects::id::{PodId, ServiceId};
 use crate::index::objects::protocol::{Protocol, port_number};
+use crate::index::settings::joined;
+use crate::index::workloads::labels::LabelSelector;
 
 /// A destination and port to which a traced packet can be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,10 +65,8 @@ impl Index {
         port: Option<&str>,
         is_outside: bool,
     ) -> Option<Result<Vec<Listener>, Unserved>> {
-        let (id, title) = (
-            ServiceId::new(namespace, name),
-            format!("Service {namespace}/{name}"),
-        );
+        let id = ServiceId::new(namespace, name);
+        let title = format!("Service {id}");
         if let Some(headless) = self.services.headless.get(&id) {
             return Some(self.behind(headless, (namespace, &title), port));
         }
@@ -78,11 +78,8 @@ impl Index {
             .filter(|it| port.is_none_or(|port| it.name == port || port.parse() == Ok(it.port)));
         let ports = Vec::from_iter(ports);
         if ports.is_empty() {
-            return Some(Err(no_port(
-                &title,
-                port,
-                spec.ports.iter().map(|it| (&*it.name, it.port)),
-            )));
+            let known = spec.ports.iter().map(|it| (&*it.name, it.port));
+            return Some(Err(no_port(&title, port, known)));
         }
         let mut listeners = Vec::new();
         for port in ports {
@@ -94,32 +91,24 @@ impl Index {
                 listeners.push(at(format!("svc/{namespace}/{name}"), port.port));
                 continue;
             }
-            let external = spec
-                .external
-                .iter()
-                .map(|it| &it.at.address)
-                .chain(&entry.assigned.pool);
+            let external = spec.external.iter().map(|it| &it.at.address);
+            let external = external.chain(&entry.assigned.pool);
             listeners.extend(external.map(|it| at(it.to_string(), port.port)));
+            let assigned = &entry.assigned.node_ports;
             let node_port = match port.node_port {
                 super::spec::NodePort::This(number) => Some(number),
-                _ => entry
-                    .assigned
-                    .node_ports
-                    .get(&(port.protocol, port.port))
-                    .copied(),
+                _ => assigned.get(&(port.protocol, port.port)).copied(),
             };
             for address in [IpAddr::V4(NODE_PORTS.0), NODE_PORTS.1.into()] {
                 listeners.extend(node_port.map(|number| at(address.to_string(), number)));
             }
         }
-        let remedy = "Give it the type NodePort or LoadBalancer.".to_owned();
-        Some(match listeners.is_empty() {
-            true => Err((
-                format!("{title} has no address for clients outside the cluster."),
-                remedy,
-            )),
-            false => Ok(listeners),
-        })
+        if listeners.is_empty() {
+            let problem = format!("{title} has no address for clients outside the cluster.");
+            let remedy = "Give it the type NodePort or LoadBalancer.".to_owned();
+            return Some(Err((problem, remedy)));
+        }
+        Some(Ok(listeners))
     }
 
     /// Resolves the name of a container port. `None` if there is no such pod.
@@ -133,20 +122,16 @@ impl Index {
         let id = PodId::new(namespace, name);
         self.labels.of_pod(&id)?;
         let ports = || self.policies.named_ports(&id);
-        let listeners = Vec::from_iter(ports().filter(|it| it.0 == port).map(
-            |(_, protocol, number)| Listener {
-                name: format!("pod/{namespace}/{name}"),
-                port: Some((protocol.name(), number)),
-            },
-        ));
-        Some(match listeners.is_empty() {
-            true => Err(no_port(
-                &format!("Pod {namespace}/{name}"),
-                Some(port),
-                ports().map(|it| (it.0, it.2)),
-            )),
-            false => Ok(listeners),
-        })
+        let named = ports().filter(|it| it.0 == port);
+        let listeners = Vec::from_iter(named.map(|(_, protocol, number)| Listener {
+            name: format!("pod/{id}"),
+            port: Some((protocol.name(), number)),
+        }));
+        if listeners.is_empty() {
+            let known = ports().map(|it| (it.0, it.2));
+            return Some(Err(no_port(&format!("Pod {id}"), Some(port), known)));
+        }
+        Some(Ok(listeners))
     }
 
     /// Returns the pods of a headless Service as listeners. No load balancer translates its ports,
@@ -164,10 +149,8 @@ impl Index {
         });
         if let (None, None, Some(_)) = (declared, number, port) {
             let ports = service.ports.iter().filter_map(|it| {
-                Some((
-                    it.name.as_deref().unwrap_or_default(),
-                    port_number(it.port)?,
-                ))
+                let name = it.name.as_deref().unwrap_or_default();
+                Some((name, port_number(it.port)?))
             });
             return Err(no_port(title, port, ports));
         }
@@ -175,40 +158,26 @@ impl Index {
             .and_then(|it| Protocol::read(it.protocol.as_deref()))
             .unwrap_or(Protocol::Tcp);
         let pods = self.labels.pods_in(namespace);
-        let pods = pods.filter(|(_, labels)| {
-            service
-                .selector
-                .iter()
-                .all(|it| labels.get(it.0) == Some(it.1))
-        });
+        let selector = LabelSelector::all_of(&service.selector);
+        let pods = pods.filter(|(_, labels)| selector.matches(labels));
         let mut listeners = Vec::new();
         for pod in BTreeSet::from_iter(pods.map(|it| it.0)) {
             let number = match (number, declared.and_then(|it| it.target_port.as_ref())) {
                 (None, Some(IntOrString::String(target))) => {
-                    listeners.extend(
-                        self.listeners_of_pod(namespace, pod, target)
-                            .and_then(Result::ok)
-                            .unwrap_or_default(),
-                    );
+                    let found = self.listeners_of_pod(namespace, pod, target);
+                    listeners.extend(found.and_then(Result::ok).unwrap_or_default());
                     continue;
                 }
                 (None, Some(IntOrString::Int(target))) => port_number(*target),
                 _ => number.or_else(|| port_number(declared?.port)),
             };
-            let (name, port) = (
-                format!("pod/{namespace}/{pod}"),
-                number.map(|it| (protocol.name(), it)),
-            );
+            let name = format!("pod/{namespace}/{pod}");
+            let port = number.map(|it| (protocol.name(), it));
             listeners.push(Listener { name, port });
         }
         if listeners.is_empty() {
-            let selector = Vec::from_iter(
-                service
-                    .selector
-                    .iter()
-                    .map(|(key, value)| format!("{key}={value}")),
-            )
-            .join(",");
+            let labels = service.selector.iter();
+            let selector = joined(labels.map(|(key, value)| format!("{key}={value}")), ",");
             let reason = format!(
                 "It selects {selector}. No pod in {namespace} has that and the target port."
             );

@@ -84,18 +84,11 @@ impl Cluster<'_> {
     /// Returns whether packets from the switches of a router reach an address.
     pub(super) fn is_in_reach(&self, router: &str, address: IpAddr) -> bool {
         let is_cluster = *router == *self.settings.router;
-        let is_of_node = || {
-            let mut nodes = self.hosts.nodes().values();
-            nodes.any(|node| node.addresses.contains(&address))
-        };
+        let mut of_pods = self.settings.cluster_cidrs.iter();
         // Hosts route packets to any address outside the cluster.
         (is_cluster && self.settings.has_hosts())
-            || self
-                .settings
-                .cluster_cidrs
-                .iter()
-                .any(|it| it.contains(&address))
+            || of_pods.any(|it| it.contains(&address))
             || self.networks.overlapping(router, address.into()).is_some()
-            || is_cluster && is_of_node()
+            || is_cluster && self.hosts.node_with(address).is_some()
     }
 }

@@ -212,23 +212,15 @@ fn read_endpoint(endpoint: &discovery::Endpoint) -> Endpoint {
     let target = endpoint.target_ref.as_ref();
     let pod = target.filter(|target| target.kind.as_deref() == Some("Pod"));
     let pod = pod.and_then(|target| target.name.as_deref());
-    let zones = hints.and_then(|hints| hints.for_zones.as_ref());
-    let nodes = hints.and_then(|hints| hints.for_nodes.as_ref());
+    let zones = hints.iter().flat_map(|it| it.for_zones.iter().flatten());
+    let nodes = hints.iter().flat_map(|it| it.for_nodes.iter().flatten());
     Endpoint {
         is_ready: ready,
         is_last_resort: terminating && serving,
         node: endpoint.node_name.as_deref().map(Arc::from),
         pod: pod.map(Arc::from),
-        for_zones: zones
-            .into_iter()
-            .flatten()
-            .map(|zone| zone.name.as_str().into())
-            .collect(),
-        for_nodes: nodes
-            .into_iter()
-            .flatten()
-            .map(|node| node.name.as_str().into())
-            .collect(),
+        for_zones: zones.map(|zone| zone.name.as_str().into()).collect(),
+        for_nodes: nodes.map(|node| node.name.as_str().into()).collect(),
     }
 }
 

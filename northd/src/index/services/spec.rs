@@ -102,23 +102,11 @@ pub(crate) struct Address {
     pub(crate) field: String,
 }
 
-impl AsRef<Self> for Address {
-    fn as_ref(&self) -> &Self {
-        self
-    }
-}
-
 /// An address from outside the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct External {
     pub(crate) at: Address,
     pub(crate) source: Source,
-}
-
-impl AsRef<Address> for External {
-    fn as_ref(&self) -> &Address {
-        &self.at
-    }
 }
 
 /// Where an external address of a Service comes from.

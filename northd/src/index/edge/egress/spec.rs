@@ -5,7 +5,6 @@
 
 use std::net::IpAddr;
 
-use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 
 use crate::index::objects::document::{Document, Problem, Unknown, WrittenSelector, check_unknown};
@@ -16,13 +15,11 @@ pub(super) const ADDRESSES: &str = "spec.egressIPs";
 
 /// An EgressIP, before its addresses are compared with others.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Written {
-    pub(super) created: Option<Timestamp>,
+pub(crate) struct Content {
     /// The valid addresses, each once and with its field. Empty if the object is ignored.
     pub(super) addresses: Vec<(String, IpAddr)>,
     /// `None` if the object is ignored.
     pub(super) selector: Option<PodSelector>,
-    pub(super) problems: Vec<Problem>,
 }
 
 #[derive(Default, Deserialize)]
@@ -36,51 +33,41 @@ struct Spec {
     unknown: Unknown,
 }
 
-impl Written {
-    pub(crate) fn read(object: &Document) -> Self {
-        let mut written = Self {
-            created: object.metadata.creation_timestamp.as_ref().map(|it| it.0),
-            ..Self::default()
-        };
-        if let Err((field, message)) = object.spec().and_then(|spec| written.fill(spec)) {
-            let message = format!("{message}; the whole object is ignored");
-            written.problems.push((field, message));
-        }
-        written
+pub(crate) fn read(object: &Document, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
+    let spec: Spec = object.spec()?;
+    check_unknown("spec", &spec.unknown, &["podSelector"], problems)?;
+    let Some(namespaces) = spec.namespace_selector else {
+        let message = "is missing, and {} would select all namespaces".to_owned();
+        return Err(("spec.namespaceSelector".to_owned(), message));
+    };
+    let namespaces = namespaces.read("spec.namespaceSelector")?;
+    let pods = spec
+        .pod_selector
+        .unwrap_or_default()
+        .read("spec.podSelector")?;
+    let mut addresses: Vec<(String, IpAddr)> = Vec::new();
+    let texts = spec.egress_ips.unwrap_or_default();
+    if texts.is_empty() {
+        let message = "is empty; write an unused address of the nodes' subnet".to_owned();
+        problems.push((ADDRESSES.to_owned(), message));
     }
-
-    fn fill(&mut self, spec: Spec) -> Result<(), Problem> {
-        check_unknown("spec", &spec.unknown, &["podSelector"], &mut self.problems)?;
-        let Some(namespaces) = spec.namespace_selector else {
-            let message = "is missing, and {} would select all namespaces".to_owned();
-            return Err(("spec.namespaceSelector".to_owned(), message));
-        };
-        let namespaces = namespaces.read("spec.namespaceSelector")?;
-        let pods = spec
-            .pod_selector
-            .unwrap_or_default()
-            .read("spec.podSelector")?;
-        self.selector = Some(PodSelector::across(namespaces, pods));
-        let texts = spec.egress_ips.unwrap_or_default();
-        if texts.is_empty() {
-            let message = "is empty; write an unused address of the nodes' subnet".to_owned();
-            self.problems.push((ADDRESSES.to_owned(), message));
-        }
-        for (number, text) in texts.iter().enumerate() {
-            let field = format!("{ADDRESSES}[{number}]");
-            match text.parse().ok().filter(|it| is_routable(*it)) {
-                Some(address) if self.addresses.iter().any(|it| it.1 == address) => {}
-                Some(address) => self.addresses.push((field, address)),
-                None => {
-                    let message = format!(
-                        "{text:?} is left out; write the address of one host, such as 192.0.2.7"
-                    );
-                    self.problems.push((field, message));
-                }
+    for (number, text) in texts.iter().enumerate() {
+        let field = format!("{ADDRESSES}[{number}]");
+        match text.parse().ok().filter(|it| is_routable(*it)) {
+            Some(address) if addresses.iter().any(|it| it.1 == address) => {}
+            Some(address) => addresses.push((field, address)),
+            None => {
+                let message = format!(
+                    "{text:?} is left out; write the address of one host, such as 192.0.2.7"
+                );
+                problems.push((field, message));
             }
         }
-        Ok(())
     }
+    Ok(Content {
+        addresses,
+        selector: Some(PodSelector::across(namespaces, pods)),
+    })
 }
 
 /// Returns whether routers forward packets from this address.

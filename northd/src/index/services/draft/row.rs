@@ -9,7 +9,6 @@
 //! `Local`, a node uses only its own list. With `Cluster`, the lists are topology hints.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -26,6 +25,7 @@ use crate::index::row::owned;
 use crate::index::services::endpoint::{self, Endpoints};
 use crate::index::services::rows::{GroupId, GroupedRow, hairpin_option};
 use crate::index::services::spec::{Family, Policy};
+use crate::index::settings::joined;
 use crate::index::topology::hosts::health_vip;
 
 impl Draft<'_> {
@@ -128,13 +128,9 @@ impl Draft<'_> {
                 .nodes
                 .insert(node.to_string(), addresses.collect());
         }
-        let vip = |family: &Family| {
-            health_vip(
-                SocketAddr::new(node_port_address(*family), number),
-                &placement,
-            )
-        };
-        let vips = self.spec.families.iter().map(vip).collect();
+        let at = |family: &Family| SocketAddr::new(node_port_address(*family), number);
+        let vips = self.spec.families.iter().map(at);
+        let vips = vips.map(|vip| health_vip(vip, &placement)).collect();
         let view = View::new(Clients::Monitors, Policy::Local);
         Some(self.row(Protocol::Tcp, view, vips, &placement))
     }
@@ -216,8 +212,7 @@ impl Draft<'_> {
             let addresses = nodes.iter().flat_map(|(name, _)| hosts.addresses_of(name));
             networks.extend(addresses.filter(|it| join.contains(it)).map(IpNet::from));
         }
-        let texts = IpNet::aggregate(&networks).into_iter();
-        Vec::from_iter(texts.map(|it| it.to_string())).join(" ")
+        joined(IpNet::aggregate(&networks), " ")
     }
 }
 
@@ -242,12 +237,5 @@ fn list(endpoints: &Endpoints, family: Family, policy: Policy) -> String {
         Policy::Cluster => endpoint::usable(endpoints, family),
         Policy::Local => endpoint::usable_locally(endpoints, family),
     };
-    let mut list = String::new();
-    for (address, port) in used {
-        if !list.is_empty() {
-            list.push(',');
-        }
-        let _ = write!(list, "{}", SocketAddr::new(address, port));
-    }
-    list
+    joined(used.into_iter().map(SocketAddr::from), ",")
 }

@@ -232,10 +232,9 @@ impl Draft<'_> {
     /// itself. Another controller may serve it there, as k3s's ServiceLB does with a hostPort.
     fn check_routing(&mut self, external: &Address) {
         let address = external.address;
-        let mut nodes = self.cluster.hosts.nodes().iter();
         if self.has_hosts()
             && !self.spec.given.contains(&address)
-            && let Some((node, _)) = nodes.find(|(_, node)| node.addresses.contains(&address))
+            && let Some(node) = self.cluster.hosts.node_with(address)
         {
             let message = format!(
                 "{address} is node {node}'s own: only pods reach the Service there; use a node port or a hostPort"

@@ -17,7 +17,7 @@ use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::edge::pools::{Applicant, Pool};
 use crate::index::objects::protocol::{Protocol, port_number};
 use crate::index::services::ingress::Ingress;
-use crate::index::settings::Settings;
+use crate::index::settings::{Settings, joined};
 
 /// Parses a Service, and returns it with its problems. `cluster_families` starts with the cluster's
 /// primary family. The `Spec` is `None` if weft serves no virtual address for the Service: it is
@@ -57,16 +57,16 @@ pub(crate) fn read(
         reading.problem("spec.type", message);
         return (None, reading.problems);
     }
-    let named = reading.cluster_addresses(spec);
-    let families = reading.families(spec, &named, cluster_families);
-    let cluster = reading.fitting(named, &families);
+    let mut cluster = reading.cluster_addresses(spec);
+    let families = reading.families(spec, &cluster, cluster_families);
+    cluster.retain(|it| reading.fits(it, &families));
     let mut external = reading.external_ips(spec);
     let balancer = match kind {
         "LoadBalancer" => reading.balancer(spec),
         _ => Balancer::default(),
     };
     external.extend(balancer.addresses);
-    let external = reading.fitting(external, &families);
+    external.retain(|it| reading.fits(&it.at, &families));
     let external = reading.permitted(external);
     let (pool_families, offered) = match balancer.wants_pool {
         true => reading.wanted_from_pools(&families, &external),
@@ -74,12 +74,9 @@ pub(crate) fn read(
     };
     let has_node_ports = kind == "NodePort"
         || kind == "LoadBalancer" && spec.allocate_load_balancer_node_ports != Some(false);
+    let created = service.metadata.creation_timestamp.as_ref();
     let read = Spec {
-        created: service
-            .metadata
-            .creation_timestamp
-            .as_ref()
-            .map(|time| time.0.to_string()),
+        created: created.map(|time| time.0.to_string()),
         selector: spec.selector.clone().unwrap_or_default(),
         given: match kind {
             "LoadBalancer" => Ingress::of(service).all_of_others(),
@@ -144,11 +141,7 @@ impl Reading<'_> {
                     "{}: a second address of its family; at most one IPv4 and one IPv6 address",
                     address.address
                 );
-                self.problems.push(Diagnostic::new(
-                    self.reference.clone(),
-                    address.field.clone(),
-                    message,
-                ));
+                self.problem(address.field.clone(), message);
             }
             is_first
         });
@@ -185,11 +178,7 @@ impl Reading<'_> {
                 families.push(family);
             }
         }
-        if spec
-            .ip_families
-            .as_ref()
-            .is_none_or(std::vec::Vec::is_empty)
-        {
+        if spec.ip_families.as_ref().is_none_or(Vec::is_empty) {
             let of_named = named.iter().map(|named| Family::of(named.address));
             families.extend(of_named.filter(|family| cluster.contains(family)));
         }
@@ -208,26 +197,22 @@ impl Reading<'_> {
         families
     }
 
-    /// Removes and reports the addresses that are in none of the Service's `families`.
-    fn fitting<T: AsRef<Address>>(&mut self, addresses: Vec<T>, families: &[Family]) -> Vec<T> {
-        let names: Vec<&str> = families.iter().map(|family| family.name()).collect();
-        let (fitting, others): (Vec<_>, Vec<_>) = addresses
-            .into_iter()
-            .partition(|address| families.contains(&Family::of(address.as_ref().address)));
-        for other in others {
-            let other = other.as_ref();
-            let message = format!(
-                "{} is an {} address, and the Service's family is {}; see spec.ipFamilies",
-                other.address,
-                Family::of(other.address).name(),
-                match names.as_slice() {
-                    [] => "none of the cluster's".to_owned(),
-                    names => names.join(" and "),
-                }
-            );
-            self.problem(other.field.clone(), message);
+    /// Returns whether an address is in one of the Service's `families`, and reports it otherwise.
+    fn fits(&mut self, at: &Address, families: &[Family]) -> bool {
+        let (address, family) = (at.address, Family::of(at.address));
+        if families.contains(&family) {
+            return true;
         }
-        fitting
+        let own = match families {
+            [] => "none of the cluster's".to_owned(),
+            _ => joined(families.iter().map(|it| it.name()), " and "),
+        };
+        let message = format!(
+            "{address} is an {} address, and the Service's family is {own}; see spec.ipFamilies",
+            family.name()
+        );
+        self.problem(at.field.clone(), message);
+        false
     }
 
     fn health_port(&mut self, spec: &core::ServiceSpec) -> Option<u16> {
@@ -239,23 +224,16 @@ impl Reading<'_> {
     /// port of a program of the nodes, such as SSH.
     fn node_port(&mut self, field: &str, protocol: Protocol, asked: i32) -> Option<u16> {
         let node_ports = &self.settings.node_ports;
-        let port = port_number(asked).filter(|port| node_ports.contains(port));
-        if port.is_none() {
-            let message = format!(
-                "{asked} is not a node port; use one from {} to {}",
-                node_ports.start(),
-                node_ports.end()
-            );
-            self.problem(field, message);
-        }
-        port.filter(|port| {
-            let is_free = !host_ports::contains(protocol.name(), *port);
-            if !is_free {
-                let message = "is a port of the nodes' own programs, so nodes do not send it to Services; choose another";
-                self.problem(field, format!("{port} {message}"));
-            }
-            is_free
-        })
+        let (first, last) = (node_ports.start(), node_ports.end());
+        let message = match port_number(asked).filter(|port| node_ports.contains(port)) {
+            Some(port) if !host_ports::contains(protocol.name(), port) => return Some(port),
+            Some(port) => format!(
+                "{port} is a port of the nodes' own programs, so nodes do not send it to Services; choose another"
+            ),
+            None => format!("{asked} is not a node port; use one from {first} to {last}"),
+        };
+        self.problem(field, message);
+        None
     }
 
     fn ports(&mut self, spec: &core::ServiceSpec, kind: &str, has_node_ports: bool) -> Vec<Port> {
@@ -284,7 +262,7 @@ impl Reading<'_> {
                 }
             }
         }
-        if spec.ports.as_ref().is_none_or(std::vec::Vec::is_empty) {
+        if spec.ports.as_ref().is_none_or(Vec::is_empty) {
             let message =
                 "is empty; name a port, or make the Service headless with clusterIP: None";
             self.problem("spec.ports", message);
@@ -332,10 +310,9 @@ impl Reading<'_> {
                 self.problem(format!("{field}.nodePort"), message);
                 NodePort::None
             }
-            Some(asked) => match self.node_port(&format!("{field}.nodePort"), protocol, asked) {
-                Some(node_port) => NodePort::This(node_port),
-                None => NodePort::None,
-            },
+            Some(asked) => self
+                .node_port(&format!("{field}.nodePort"), protocol, asked)
+                .map_or(NodePort::None, NodePort::This),
         };
         Some(Port {
             field: field.to_owned(),

@@ -35,20 +35,13 @@ impl<'a> Reading<'a> {
     }
 
     pub(super) fn address(&mut self, field: String, text: &str) -> Option<Address> {
-        let read = text.trim().parse::<IpAddr>().ok();
-        match read {
-            Some(address) if is_of_a_host(address) => Some(Address { address, field }),
-            Some(_) => {
-                self.problem(field, format!("{text} is not an address of a host"));
-                None
-            }
-            None => {
-                let message =
-                    format!("\"{text}\" is not an IP address; write one such as 10.96.0.10");
-                self.problem(field, message);
-                None
-            }
-        }
+        let message = match text.trim().parse::<IpAddr>() {
+            Ok(address) if is_of_a_host(address) => return Some(Address { address, field }),
+            Ok(_) => format!("{text} is not an address of a host"),
+            Err(_) => format!("\"{text}\" is not an IP address; write one such as 10.96.0.10"),
+        };
+        self.problem(field, message);
+        None
     }
 
     pub(super) fn addresses<'t>(
