@@ -25,6 +25,7 @@ use crate::network::unit::draft::{
 use crate::network::unit::responder;
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, Scope};
+use crate::output::physical::{from_address, to_address};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
 use crate::punts::packet::kind::Kind;
@@ -91,7 +92,8 @@ fn punt_answers(draft: &mut Draft, check: &HealthCheck, port: &SwitchPort, place
         None => (0, VLAN_PRESENT),
         Some(tag) => (VLAN_PRESENT | tag, VLAN_MASK),
     };
-    let matches = between(check.endpoint.address.ip(), check.source)
+    let from_endpoint = from_address(Match::new(), check.endpoint.address.ip());
+    let matches = to_address(from_endpoint, check.source)
         .exact(Field::InPort, place.ofport.get())
         .masked(Field::VlanTci, vlan.0, vlan.1);
     let mut add = |matches: Match, userdata: Vec<u8>| {
@@ -126,25 +128,6 @@ fn punt_answers(draft: &mut Draft, check: &HealthCheck, port: &SwitchPort, place
             .exact(kind.0, kind.1)
             .exact(code.0, code.1);
         add(refusals, HealthCheck::icmp_userdata());
-    }
-}
-
-fn between(source: IpAddr, destination: IpAddr) -> Match {
-    match (source, destination) {
-        (IpAddr::V4(source), IpAddr::V4(destination)) => Match::new()
-            .exact(Field::EthType, 0x800u16)
-            .exact(Field::Ipv4Src, source.to_bits())
-            .exact(Field::Ipv4Dst, destination.to_bits()),
-        (source, destination) => {
-            let bits = |address| match address {
-                IpAddr::V4(address) => std::net::Ipv4Addr::to_ipv6_mapped(&address).to_bits(),
-                IpAddr::V6(address) => address.to_bits(),
-            };
-            Match::new()
-                .exact(Field::EthType, 0x86ddu16)
-                .exact(Field::Ipv6Src, bits(source))
-                .exact(Field::Ipv6Dst, bits(destination))
-        }
     }
 }
 
