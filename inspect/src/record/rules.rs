@@ -103,7 +103,17 @@ impl Record {
         };
         line.traced = Some(self.rules.revision);
         line.verdict_now = None;
-        let example = example(key, line.pairs.iter(), &self.peers, directory);
+        // A pod that reaches itself through a Service passes its policies, and a trace to its own
+        // address would not.
+        let is_traceable = |it: &&Pair| {
+            key.verdict == Verdict::Denied || it.from.peer.is_none() || it.from.peer != it.to.peer
+        };
+        let example = example(
+            key,
+            line.pairs.iter().filter(is_traceable),
+            &self.peers,
+            directory,
+        );
         // A denied connection had no name that a rule allows, or that name had expired.
         let resolved = (key.verdict == Verdict::Allowed).then_some(&line.domains[..]);
         let judged = example.and_then(|it| it.judge(directory, compiler, resolved));

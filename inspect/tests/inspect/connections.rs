@@ -180,6 +180,20 @@ fn a_line_keeps_its_rule_when_the_pod_ends_or_the_policy_changes() {
 }
 
 #[test]
+fn a_pod_that_calls_itself_through_a_service_is_not_denied_now() {
+    let mut network = Network::new(BOTH);
+    network.count("shop_db-0", Delivered, "169.254.77.4 10.0.1.20 5432");
+    network.count("shop_db-0", Delivered, "10.0.1.10 10.0.1.20 5432");
+    network.policy("closed", "drop", "tcp.dst == 5432");
+    network.compile();
+    let expected = [
+        "shop/db shop/db tcp:5432 allowed 1 0 s",
+        "shop/web shop/db tcp:5432 allowed; denied now 1 0 s",
+    ];
+    assert_eq!(rows(&mut network, Selection::default()), expected);
+}
+
+#[test]
 fn one_namespace_gets_only_its_share_of_the_series_of_denials() {
     let mut network = Network::new(BOTH);
     for port in 1..=25 {
