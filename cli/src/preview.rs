@@ -30,7 +30,7 @@ use crate::{inspect, terminal};
 
 /// Runs `weft preview`, and returns its exit status.
 pub(crate) fn main(arguments: &arguments::Preview) -> Result<ExitCode> {
-    let answer = runtime()?.block_on(preview(arguments));
+    let answer = inspect::runtime()?.block_on(preview(arguments));
     let answer = answer.unwrap_or_else(|failure| failure);
     inspect::print_as(&answer, arguments.json)?;
     Ok(ExitCode::from(answer.exit as u8))
@@ -38,16 +38,11 @@ pub(crate) fn main(arguments: &arguments::Preview) -> Result<ExitCode> {
 
 /// Runs `weft suggest`, and returns its exit status.
 pub(crate) fn suggest(arguments: &arguments::Suggest) -> Result<ExitCode> {
-    let suggested = runtime()?.block_on(suggestion(arguments));
+    let suggested = inspect::runtime()?.block_on(suggestion(arguments));
     let (policies, answer) = suggested.unwrap_or_else(|failure| (String::new(), failure));
     terminal::write_stdout(&policies)?;
     terminal::write_stderr(&answer.text(Layout::default()));
     Ok(ExitCode::from(answer.exit as u8))
-}
-
-fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    builder.enable_all().build()
 }
 
 async fn preview(arguments: &arguments::Preview) -> Result<Answer, Answer> {

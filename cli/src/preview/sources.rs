@@ -39,13 +39,15 @@ impl Present {
             let present = Self::of_cluster(sources, namespace).await;
             return present.map_err(|error| Answer::unknown(&in_one_line(&error)));
         }
-        let namespace = namespace.unwrap_or("default");
-        let (inventory, problems) = files::read(&sources.manifests, namespace)?;
+        let namespace =
+            namespace.map_or_else(|| sources.kubeconfig.namespace(), |it| Ok(it.into()));
+        let namespace = namespace.map_err(|error| Answer::usage(&in_one_line(&error)))?;
+        let (inventory, problems) = files::read(&sources.manifests, &namespace)?;
         let settings = settings(&ConfigMap::default(), sources);
         let (config, features) = settings.map_err(|error| Answer::usage(&error))?;
         Ok(Present {
             cluster: Cluster::new(inventory, config, features, Origin::Manifests),
-            namespace: namespace.to_owned(),
+            namespace,
             gaps: problems.iter().map(ToString::to_string).collect(),
         })
     }
