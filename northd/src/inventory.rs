@@ -5,7 +5,12 @@
 
 pub(crate) mod workload;
 
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
 use self::workload::Workload;
+use crate::diagnostic::ObjectRef;
 use crate::index::Resource;
 
 /// See the [module](self).
@@ -15,4 +20,7 @@ pub struct Inventory {
     pub objects: Vec<Resource>,
     /// The objects that create pods.
     pub workloads: Vec<Workload>,
+    /// The `spec` of each *opaque* object of files. Its effect on connections is in neither list:
+    /// it has containers outside a pod template, is a virtual machine, or a Pod with a `hostPort`.
+    pub opaque: BTreeMap<ObjectRef, Value>,
 }

@@ -19,6 +19,7 @@ use crate::addresses::Ranges;
 use crate::change::{Change, Edits};
 use crate::cluster::{Cluster, Group, Origin};
 use crate::domains::Domains;
+use crate::doubts::Doubts;
 use crate::ends::{Ends, Kind};
 use crate::names::Names;
 use crate::ports;
@@ -98,20 +99,27 @@ impl<'a> Preview<'a> {
 
         let mut report = Report::default();
         add_mistakes(&mut report, &self.edits, &ends);
-        let mut facts = json!({"objects": self.edits.len()});
+        let doubts = Doubts::new(self.cluster, &self.edits, &ends.fronts);
+        add_doubts(&mut report, &doubts, guard);
+        let unjudged = [&doubts.of_all[..], &doubts.of_opening].concat();
+        let mut facts = json!({"objects": self.edits.len(), "not_compared": unjudged});
         let mut broken = recorded.broken(&mut situations);
         // In a cluster, an end that is absent has gone.
         if is_partial {
             broken.extend(recorded.with_absent_ends());
         }
-        add_recorded(&mut report, &mut facts, record, broken, recorded.unmatched);
+        let omissions = (recorded.unmatched, !doubts.of_all.is_empty());
+        add_recorded(&mut report, &mut facts, record, broken, omissions);
         if matches!(record, Record::Read(_)) {
             add_unrecorded(&mut report, self.cluster, &ends);
         }
         let names = Names::new(&ends);
         for (opens, is_guarded) in [(false, guard.closing), (true, guard.opening)] {
             let own = Vec::from_iter(lines.iter().filter(|it| it.effect.opens == opens));
-            add_possible(&mut report, (opens, is_guarded), &own, (&ends, &names));
+            let is_known = doubts.of_all.is_empty() && (!opens || doubts.of_opening.is_empty());
+            if is_known || !own.is_empty() {
+                add_possible(&mut report, (opens, is_guarded), &own, (&ends, &names));
+            }
             let own = own.iter().map(|line| line_facts(line, &ends, &names));
             facts[if opens { "opens" } else { "closes" }] = own.collect();
         }
@@ -138,7 +146,7 @@ fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
     if !edits.missing.is_empty() {
         let missing = list(&edits.missing);
         report.warning(&format!("Not found, so not deleted: {missing}."), &[]);
-    } else if edits.len() == 0 {
+    } else if edits.len() == 0 && edits.opaque.is_empty() {
         report.warning("The change alters no object that weft reads.", &[]);
     }
     let real = ends
@@ -156,6 +164,22 @@ fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
             &summary,
             &["If the file names no namespace, add -n NAMESPACE."],
         );
+    }
+}
+
+fn add_doubts(report: &mut Report, doubts: &Doubts, guard: Guard) {
+    for doubt in doubts.of_all.iter().take(SHOWN) {
+        report.unknown(
+            doubt,
+            &["Not known: which of its connections close or open."],
+        );
+    }
+    let detail = ["Not known: which connections this opens."];
+    for doubt in doubts.of_opening.iter().take(SHOWN) {
+        match guard.opening {
+            true => report.unknown(doubt, &detail),
+            false => report.warning(doubt, &detail),
+        }
     }
 }
 
@@ -184,7 +208,7 @@ fn add_recorded(
     facts: &mut Value,
     record: &Record,
     broken: Vec<Broken>,
-    unmatched: usize,
+    (unmatched, has_doubts): (usize, bool),
 ) {
     let (breaks, may_break): (Vec<_>, Vec<_>) = broken.into_iter().partition(|it| it.is_certain);
     (facts["breaks"], facts["may_break"]) = (json!(breaks), json!(may_break));
@@ -205,7 +229,7 @@ fn add_recorded(
     let mut notes = Vec::from_iter(notes.iter().map(String::as_str));
     let is_incomplete = coverage.omitted > 0 || !coverage.absent_nodes.is_empty();
     if breaks.is_empty() && may_break.is_empty() {
-        return match is_incomplete || coverage.since_ms.is_none() {
+        return match has_doubts || is_incomplete || coverage.since_ms.is_none() {
             true => report.unknown(unknown, &notes),
             false => report.fine("No recorded connection breaks.", &notes),
         };

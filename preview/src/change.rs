@@ -35,11 +35,16 @@ pub(crate) struct Edits {
     pub(crate) workloads: BTreeMap<WorkloadId, Option<Workload>>,
     /// Objects to delete that do not exist.
     pub(crate) missing: Vec<ObjectRef>,
+    /// The [opaque](Inventory::opaque) objects that may differ.
+    pub(crate) opaque: BTreeSet<ObjectRef>,
 }
 
 impl Edits {
     pub(crate) fn new(cluster: &Cluster, change: Change) -> Edits {
-        let mut edits = Edits::default();
+        let mut edits = Edits {
+            opaque: opaque(cluster, &change),
+            ..Edits::default()
+        };
         let applied = references(&change.applied);
         let mut deleted = references(&change.deleted);
         if change.prunes {
@@ -128,6 +133,20 @@ impl Edits {
             self.missing.push(object);
         }
     }
+}
+
+fn opaque(cluster: &Cluster, change: &Change) -> BTreeSet<ObjectRef> {
+    let (present, applied) = (&cluster.opaque, &change.applied.opaque);
+    let changed = applied
+        .iter()
+        .filter(|(id, spec)| present.get(id) != Some(spec));
+    let pruned = present
+        .keys()
+        .filter(|it| change.prunes && !applied.contains_key(it));
+    let deleted = change.deleted.opaque.keys().chain(pruned);
+    // A Pod that is gone has no host ports.
+    let deleted = deleted.filter(|it| it.kind != "Pod");
+    changed.map(|it| it.0).chain(deleted).cloned().collect()
 }
 
 fn references(inventory: &Inventory) -> BTreeSet<ObjectRef> {

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node;
+use serde_json::Value;
 use weft_northd::ObjectRef;
 use weft_northd::index::{Config, Pod, Protocol};
 use weft_northd::internal::{Inventory, Resource, Workload, workload_of};
@@ -20,6 +21,8 @@ pub struct Cluster {
     /// All objects except pods and workloads.
     pub(crate) objects: BTreeMap<ObjectRef, Resource>,
     pub(crate) groups: BTreeMap<WorkloadId, Group>,
+    /// See [`Inventory::opaque`].
+    pub(crate) opaque: BTreeMap<ObjectRef, Value>,
 }
 
 /// The source of a cluster's objects.
@@ -72,6 +75,7 @@ impl Cluster {
             origin,
             objects,
             groups,
+            opaque: inventory.opaque,
         }
     }
 

@@ -19,6 +19,7 @@ mod answer;
 mod change;
 mod cluster;
 mod domains;
+mod doubts;
 mod ends;
 mod excerpt;
 mod names;

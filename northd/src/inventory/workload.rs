@@ -1,7 +1,8 @@
 //! Workloads: the objects that create pods from a template, such as Deployments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
 use serde::Deserialize;
 
@@ -20,6 +21,33 @@ pub struct Workload {
     pub template: Pod,
     /// True if it may run more than one pod at a time.
     pub has_several: bool,
+    /// The ports of its nodes that lead to its pods: `tcp:8080`.
+    pub host_ports: BTreeSet<String>,
+}
+
+impl Workload {
+    /// Returns whether the inventory of a cluster has the objects of its kind.
+    #[must_use]
+    pub fn is_listed(&self) -> bool {
+        is_listed(&self.reference.kind)
+    }
+}
+
+pub(crate) fn is_listed(kind: &str) -> bool {
+    KINDS.iter().any(|it| it.0 == kind)
+}
+
+/// Returns the ports of its node that lead to a pod. A pod on the host's network needs none.
+pub(crate) fn host_ports(pod: &core::Pod) -> BTreeSet<String> {
+    let spec = pod.spec.iter().filter(|it| it.host_network != Some(true));
+    let containers = spec.flat_map(|it| it.init_containers.iter().flatten().chain(&it.containers));
+    let ports = containers.flat_map(|it| it.ports.iter().flatten());
+    let names = ports.filter_map(|port| {
+        let number = port.host_port.filter(|it| *it > 0)?;
+        let protocol = port.protocol.as_deref().unwrap_or("TCP").to_lowercase();
+        Some(format!("{protocol}:{number}"))
+    });
+    names.collect()
 }
 
 /// A workload as the API has it.
@@ -49,11 +77,12 @@ struct Spec {
 }
 
 impl Written {
-    /// Returns the workload, in `namespace` if it names none. `None` for a Job of a CronJob.
+    /// Returns the workload, in `namespace` if it names none. `None` if its owner stands for it, as
+    /// for a Job of a CronJob.
     pub(crate) fn read(self, kind: &str, namespace: &str) -> Option<Workload> {
         let Self { metadata, mut spec } = self;
         let mut owners = metadata.owner_references.iter().flatten();
-        if owners.any(|it| it.kind == "CronJob") {
+        if owners.any(|it| it.kind == "CronJob" || kind == "ReplicaSet") {
             return None;
         }
         let spec = spec.job_template.take().map_or(spec, |job| job.spec);
@@ -63,6 +92,7 @@ impl Written {
         Some(Workload {
             reference: ObjectRef::new(kind, namespace, &metadata.name),
             selector: selector.and_then(|it| it.match_labels).unwrap_or_default(),
+            host_ports: host_ports(&template),
             template: Pod {
                 namespace: namespace.into(),
                 name: "".into(),
@@ -74,9 +104,11 @@ impl Written {
     }
 }
 
+/// The only workload that stand-alone mode reads. It becomes its pods.
+pub(crate) const DEPLOYMENT: &str = "Deployment";
 /// Name, API and plural of each kind.
 pub(crate) const KINDS: [(&str, &str, &str); 5] = [
-    ("Deployment", "apps/v1", "deployments"),
+    (DEPLOYMENT, "apps/v1", "deployments"),
     ("StatefulSet", "apps/v1", "statefulsets"),
     ("DaemonSet", "apps/v1", "daemonsets"),
     ("Job", "batch/v1", "jobs"),

@@ -39,6 +39,7 @@ pub async fn list_cluster(client: &Client, features: &Features) -> Result<Invent
     Ok(Inventory {
         objects: objects.into_iter().flatten().collect(),
         workloads: workloads.collect(),
+        ..Inventory::default()
     })
 }
 

@@ -6,7 +6,9 @@
 
 mod parse;
 mod policy;
+mod port_names;
 pub(crate) mod repository;
+mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,13 +20,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use weft_files::Writers;
 use weft_schema::internal::kinds::{CustomKind, Kind, Scope};
 
-use self::parse::{DEPLOYMENT, Repository, parse};
+use self::parse::parse;
+use self::workloads::Repository;
 use super::files::{self, Files, FilesError};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{
     ADDRESSES, HEALTH_CHECKS, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, ROUTER,
     Resource, SUBNETS, is_label, is_subdomain, reference_of,
 };
+use crate::inventory::workload::DEPLOYMENT;
 
 /// A value with the file that it came from.
 #[derive(Clone, Debug, PartialEq)]

@@ -13,21 +13,13 @@ use serde::de::IgnoredAny;
 use weft_schema::internal::kinds::{CustomKind, Kind, KindId};
 
 use super::policy::{self, Written};
-use super::{Manifest, Parsed};
+use super::workloads::Repository;
+use super::{Manifest, Parsed, port_names};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::resource::Body;
 use crate::index::{ForeignKind, PolicyKind, Resource};
-use crate::inventory::workload::{self, Workload};
+use crate::inventory::workload::DEPLOYMENT;
 use crate::standalone::yaml::{self, Fault, Json};
-
-/// The parts that only a file of a repository has.
-#[derive(Debug)]
-pub(super) struct Repository {
-    /// The namespace of objects that name none.
-    pub(super) namespace: String,
-    /// All workloads, Deployments included.
-    pub(super) workloads: Vec<Workload>,
-}
 
 pub(super) fn parse(
     path: &Path,
@@ -98,7 +90,7 @@ fn add_object(path: &Path, json: &Json, head: Head, parsed: &mut Parsed) {
     let mut reference = ObjectRef::new(&kind, &namespace, &metadata.name.unwrap_or_default());
     if is_foreign {
         // Calico has a NetworkPolicy too.
-        reference.api_version = api_version;
+        reference.api_version.clone_from(&api_version);
     }
     if kind.is_empty() {
         // A repository also has files for other programs, such as the values of a Helm chart.
@@ -109,15 +101,26 @@ fn add_object(path: &Path, json: &Json, head: Head, parsed: &mut Parsed) {
         return;
     }
     let mut faults = Vec::new();
-    match read_object(json, &reference, parsed, &mut faults) {
+    let taken = match &mut parsed.repository {
+        Some(repository) => repository.take(json, &reference, &api_version, has_namespace),
+        None => Ok(false),
+    };
+    let read = taken.and_then(|is_taken| match is_taken {
+        true => Ok(None),
+        false => read_object(json, &reference, parsed, &mut faults),
+    });
+    match read {
         Ok(Some(mut manifest)) => {
             if !faults.is_empty() {
                 parsed.faulty.insert(manifest.reference());
             }
-            if let Some(repository) = parsed.repository.as_ref().filter(|_| !has_namespace)
+            if let Some(repository) = &parsed.repository
                 && let Manifest::Object(object) = &mut manifest
             {
-                object.set_namespace(&repository.namespace);
+                faults.extend(port_names::check(json, object).err());
+                if !has_namespace {
+                    object.set_namespace(&repository.namespace);
+                }
             }
             parsed.manifests.push(manifest);
         }
@@ -128,22 +131,14 @@ fn add_object(path: &Path, json: &Json, head: Head, parsed: &mut Parsed) {
     parsed.problems.extend(faults.into_iter().map(problem));
 }
 
-/// Reads an object. Returns `None` for a workload of a repository and for an ignored kind, which
-/// are added to `parsed`. `faults` receives the errors of a policy that stays in force.
+/// Reads an object. Returns `None` for an ignored kind, which
+/// is added to `parsed`. `faults` receives the errors of a policy that stays in force.
 fn read_object(
     json: &Json,
     reference: &ObjectRef,
     parsed: &mut Parsed,
     faults: &mut Vec<Fault>,
 ) -> Result<Option<Manifest>, Fault> {
-    if let Some(repository) = &mut parsed.repository
-        && workload::KINDS.iter().any(|it| it.0 == reference.kind)
-    {
-        let written: workload::Written = json.read()?;
-        let workload = written.read(&reference.kind, &repository.namespace);
-        repository.workloads.extend(workload);
-        return Ok(None);
-    }
     let object = match reference.kind.as_str() {
         _ if !reference.api_version.is_empty() => {
             parsed.ignored.push(reference.clone());
@@ -248,7 +243,5 @@ struct HeadMetadata {
     namespace: Option<String>,
 }
 
-/// The only kind that files may contain although northd does not watch it. It becomes its pods.
-pub(super) const DEPLOYMENT: &str = "Deployment";
 /// Field of a list with its objects.
 const ITEMS: &str = "items";

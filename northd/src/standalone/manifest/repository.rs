@@ -7,7 +7,8 @@ use std::num::NonZero;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::parse::{Repository, parse};
+use super::parse::parse;
+use super::workloads::Repository;
 use super::{Collected, Manifest, Parsed};
 use crate::diagnostic::Diagnostic;
 use crate::inventory::Inventory;
@@ -18,7 +19,7 @@ pub fn read_manifests(
     files: &[(Arc<Path>, String)],
     namespace: &str,
 ) -> (Inventory, Vec<Diagnostic>) {
-    let (mut collected, mut workloads) = (Collected::default(), Vec::new());
+    let (mut collected, mut inventory) = (Collected::default(), Inventory::default());
     for ((file, _), parsed) in files.iter().zip(parse_all(files, namespace)) {
         collected.problems.extend(parsed.problems);
         for manifest in parsed.manifests {
@@ -26,14 +27,16 @@ pub fn read_manifests(
                 collected.add(file, object);
             }
         }
-        for workload in parsed.repository.into_iter().flat_map(|it| it.workloads) {
+        let repository = parsed.repository.unwrap_or_default();
+        inventory.opaque.extend(repository.opaque);
+        for workload in repository.workloads {
             if collected.admits(file, &workload.reference) {
-                workloads.push(workload);
+                inventory.workloads.push(workload);
             }
         }
     }
-    let objects = collected.objects.into_iter().map(|it| it.value).collect();
-    (Inventory { objects, workloads }, collected.problems)
+    inventory.objects = collected.objects.into_iter().map(|it| it.value).collect();
+    (inventory, collected.problems)
 }
 
 /// Uses all processors, because YAML takes most of the time of a large preview.
@@ -41,7 +44,7 @@ fn parse_all(files: &[(Arc<Path>, String)], namespace: &str) -> Vec<Parsed> {
     let parse = |(path, text): &(Arc<Path>, String)| {
         let repository = Repository {
             namespace: namespace.to_owned(),
-            workloads: Vec::new(),
+            ..Repository::default()
         };
         parse(path, Ok(text.clone()), Some(repository))
     };

@@ -1,0 +1,130 @@
+//! The parts of a change with an effect that no trace shows. Each is a *doubt*: a sentence that
+//! names its object.
+//!
+//! Invariant: an answer with a doubt does not say that nothing opens.
+
+use std::collections::BTreeSet;
+
+use ipnet::IpNet;
+use k8s_openapi::api::core::v1::Service;
+use weft_inspect::internal::list;
+use weft_northd::ObjectRef;
+use weft_northd::index::Pod;
+use weft_northd::internal::Resource;
+
+use crate::change::Edits;
+use crate::cluster::{Cluster, Origin};
+use crate::services::{Front, Way};
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Doubts {
+    /// Those that may break, close or open connections.
+    pub(crate) of_all: Vec<String>,
+    /// Those that can only open connections.
+    pub(crate) of_opening: Vec<String>,
+}
+
+impl Doubts {
+    pub(crate) fn new(cluster: &Cluster, edits: &Edits, fronts: &[Front]) -> Self {
+        let mut doubts = Self::default();
+        for id in &edits.opaque {
+            match id.kind.as_str() {
+                "Pod" => (doubts.of_opening).push(format!("{id} has a hostPort.")),
+                _ => (doubts.of_all).push(format!("{id} has pods that weft cannot read.")),
+            }
+        }
+        for (id, new) in &edits.workloads {
+            let Some(new) = new else { continue };
+            let old = cluster.groups.get(id).and_then(|it| it.declared.as_ref());
+            let id = &new.reference;
+            if cluster.origin == Origin::ApiServer && !new.is_listed() {
+                let doubt = format!("{id} is of a kind that weft compares only with --manifests.");
+                doubts.of_all.push(doubt);
+            }
+            doubts.add_host(id, old.map(|it| &it.template), &new.template);
+            let is_new = |port: &&String| old.is_none_or(|it| !it.host_ports.contains(*port));
+            let ports = Vec::from_iter(new.host_ports.iter().filter(is_new));
+            if !ports.is_empty() {
+                let ports = list(ports);
+                (doubts.of_opening).push(format!("{id} gets a hostPort: {ports}."));
+            }
+        }
+        for new in edits.pods.values().flatten() {
+            let id = ObjectRef::pod(&new.namespace, &new.name);
+            doubts.add_host(&id, cluster.pod(&new.namespace, &new.name), new);
+        }
+        for (id, new) in &edits.objects {
+            if let Some(new) = new.as_ref().and_then(Exposure::of)
+                && !has_external_address(id, fronts)
+                && let old = cluster.objects.get(id).and_then(Exposure::of)
+                && old.is_none_or(|old| !old.contains(&new))
+            {
+                doubts.of_opening.push(format!(
+                    "{id} admits more at a load balancer's address that weft does not know."
+                ));
+            }
+        }
+        doubts
+    }
+
+    /// No policy applies to a pod on the network of its host.
+    fn add_host(&mut self, id: &ObjectRef, old: Option<&Pod>, new: &Pod) {
+        if new.is_on_host && !old.is_some_and(|it| it.is_on_host) {
+            let doubt = format!("{id} gets its host's network, and escapes all policies.");
+            self.of_opening.push(doubt);
+        }
+    }
+}
+
+/// Returns whether the traces reach a Service at an external address after the change.
+fn has_external_address(id: &ObjectRef, fronts: &[Front]) -> bool {
+    let name = format!("{}/{}", id.namespace, id.name);
+    let mut own = fronts.iter().filter(|it| it.id.service == name);
+    own.any(|it| it.id.way == Way::ExternalAddress && it.vips[1].iter().any(Option::is_some))
+}
+
+/// The clients and ports of a Service of the type `LoadBalancer`.
+struct Exposure<'a> {
+    /// Empty for all clients.
+    ranges: Vec<&'a str>,
+    ports: BTreeSet<(&'a str, i32)>,
+}
+
+impl<'a> Exposure<'a> {
+    fn of(object: &'a Resource) -> Option<Self> {
+        let Resource::Service(service) = object else {
+            return None;
+        };
+        let Service { metadata, spec, .. } = &**service;
+        let spec = spec
+            .as_ref()
+            .filter(|it| it.type_.as_deref() == Some("LoadBalancer"))?;
+        let written = spec.load_balancer_source_ranges.iter().flatten();
+        let mut ranges = Vec::from_iter(written.map(|it| it.trim()));
+        if ranges.is_empty() {
+            let annotated = metadata.annotations.iter().filter_map(|it| it.get(RANGES));
+            ranges.extend(annotated.flat_map(|it| it.split(',')).map(str::trim));
+            ranges.retain(|it| !it.is_empty());
+        }
+        let ports = spec.ports.iter().flatten();
+        let ports = ports.map(|it| (it.protocol.as_deref().unwrap_or("TCP"), it.port));
+        Some(Self {
+            ranges,
+            ports: ports.collect(),
+        })
+    }
+
+    fn contains(&self, other: &Self) -> bool {
+        let admits = |range: &&str| {
+            let own = self.ranges.iter().filter_map(|it| it.parse::<IpNet>().ok());
+            let is_inside = |it: IpNet| own.into_iter().any(|own| own.contains(&it));
+            self.ranges.contains(range) || range.parse().is_ok_and(is_inside)
+        };
+        let has_clients = !other.ranges.is_empty() && other.ranges.iter().all(admits);
+        (self.ranges.is_empty() || has_clients) && self.ports.is_superset(&other.ports)
+    }
+}
+
+/// The annotation that applies if the field `loadBalancerSourceRanges` is empty.
+const RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";

@@ -1,0 +1,165 @@
+//! `--fail-on open` on the objects of a whole repository.
+
+use std::path::Path;
+
+use weft_inspect::Exit;
+use weft_inspect::document::Layout;
+use weft_northd::internal::read_manifests;
+
+use super::{DB, IPV4, SHOP, apply, cluster_with, possible, shop};
+use crate::internal::{Cluster, Guard, Origin, Preview, Record};
+
+/// Returns the exit status and the text of the answer.
+fn guarded(cluster: &Cluster, applied: &str) -> (Exit, String) {
+    let guard = Guard {
+        opening: true,
+        closing: false,
+    };
+    let answer = Preview::new(cluster, apply(applied)).answer(&Record::None, guard, &[]);
+    (answer.exit, answer.text(Layout::default()))
+}
+
+/// Checks that the answer names an object, and gives no pass.
+#[track_caller]
+fn assert_doubts(cluster: &Cluster, applied: &str, object: &str) {
+    let (exit, text) = guarded(cluster, applied);
+    assert_eq!(exit, Exit::Unknown, "{text}");
+    assert!(text.contains(object), "{text}");
+    assert!(!text.contains("No possible connection opens"), "{text}");
+}
+
+fn object(api: &str, kind: &str, spec: &str) -> String {
+    format!("{{apiVersion: {api}, kind: {kind}, metadata: {{name: front}}, spec: {{{spec}}}}}")
+}
+
+fn template(app: &str, spec: &str) -> String {
+    format!("template: {{metadata: {{labels: {{app: {app}}}}}, spec: {{{spec}}}}}")
+}
+
+#[test]
+fn each_kind_with_a_pod_template_is_a_workload() {
+    for (api, kind) in [
+        ("apps/v1", "ReplicaSet"),
+        ("v1", "ReplicationController"),
+        ("argoproj.io/v1alpha1", "Rollout"),
+        ("apps.kruise.io/v1beta1", "StatefulSet"),
+        ("serving.knative.dev/v1", "Service"),
+    ] {
+        let with = |app| object(api, kind, &template(app, CONTAINER));
+        let lines = possible(
+            &shop(&format!("{DB}\n---\n{}", with("front"))),
+            apply(&with("web")),
+        );
+        let opens = |it: &String| it.starts_with("opens shop/front > shop/db tcp:5432");
+        assert!(lines.iter().any(opens), "{kind}: {lines:?}");
+    }
+}
+
+#[test]
+fn a_cluster_lacks_the_templates_of_other_kinds() {
+    let rollout = object(
+        "argoproj.io/v1alpha1",
+        "Rollout",
+        &template("web", CONTAINER),
+    );
+    let cluster = cluster_with(SHOP, IPV4, Origin::ApiServer);
+    let (_, text) = guarded(&cluster, &rollout);
+    assert!(text.contains("Rollout shop/front is of a kind"), "{text}");
+    assert!(!text.contains("No possible connection"), "{text}");
+}
+
+#[test]
+fn changed_pods_outside_a_template_are_not_known() {
+    for (api, kind, spec) in [
+        (
+            "batch.volcano.sh/v1alpha1",
+            "Job",
+            "tasks: [{template: {spec: {containers: []}}}]",
+        ),
+        (
+            "kubevirt.io/v1",
+            "VirtualMachine",
+            "template: {spec: {domain: {}}}",
+        ),
+    ] {
+        let old = object(api, kind, spec);
+        let cluster = shop(&old);
+        assert_eq!(guarded(&cluster, &old).0, Exit::Fine);
+        let new = object(api, kind, &format!("more: 1, {spec}"));
+        assert_doubts(&cluster, &new, &format!("{kind} shop/front"));
+    }
+}
+
+#[test]
+fn a_new_way_through_the_host_is_no_pass() {
+    let port = "containers: [{name: c, ports: [{containerPort: 80, hostPort: 8080}]}]";
+    let deployment = |spec| object("apps/v1", "Deployment", &template("front", spec));
+    let pod = |spec| object("v1", "Pod", spec);
+    for (old, new, doubt) in [
+        (
+            deployment(CONTAINER),
+            deployment(port),
+            "Deployment shop/front gets a hostPort: tcp:8080",
+        ),
+        (pod(CONTAINER), pod(port), "Pod shop/front has a hostPort"),
+        (
+            deployment(CONTAINER),
+            deployment("hostNetwork: true"),
+            "gets its host's network",
+        ),
+    ] {
+        assert_doubts(&shop(&old), &new, doubt);
+        assert_eq!(guarded(&shop(&new), &new).0, Exit::Fine);
+    }
+}
+
+#[test]
+fn more_clients_of_a_load_balancer_without_an_address_are_no_pass() {
+    let service = |ranges: &str| {
+        let spec = format!(
+            "type: LoadBalancer, selector: {{app: web}}, ports: [{{port: 80}}], \
+             allocateLoadBalancerNodePorts: false, loadBalancerSourceRanges: [{ranges}]"
+        );
+        object("v1", "Service", &spec)
+    };
+    let cluster = shop(&service("198.51.100.0/24"));
+    for wider in ["", "0.0.0.0/0", "198.51.100.0/25, 192.0.2.0/24"] {
+        assert_doubts(&cluster, &service(wider), "Service shop/front admits more");
+    }
+    let (exit, text) = guarded(&cluster, &service("198.51.100.0/25"));
+    assert_eq!(exit, Exit::Fine, "{text}");
+}
+
+fn faulty_fields(text: String) -> Vec<String> {
+    let (_, problems) = read_manifests(&[(Path::new("f").into(), text)], "shop");
+    problems.into_iter().map(|it| it.field).collect()
+}
+
+#[test]
+fn the_group_of_a_kind_tells_it_from_its_namesakes() {
+    for (api, kind) in [
+        ("longhorn.io/v1beta2", "Node"),
+        ("crd.antrea.io/v1beta1", "NetworkPolicy"),
+        ("projectcalico.org/v3", "BGPPeer"),
+    ] {
+        let change = apply(&object(api, kind, "priority: 5"));
+        assert!(change.applied.objects.is_empty(), "{kind}");
+    }
+    for api in ["v2", "networking.k8s.io/v1"] {
+        assert_eq!(faulty_fields(object(api, "Service", "")), ["apiVersion"]);
+    }
+}
+
+#[test]
+fn a_port_number_in_quotes_is_refused() {
+    let policy = |port: &str| {
+        let spec = format!("podSelector: {{}}, egress: [{{}}, {{ports: [{{port: {port}}}]}}]");
+        faulty_fields(object("networking.k8s.io/v1", "NetworkPolicy", &spec))
+    };
+    assert_eq!(policy("'5432'"), ["spec.egress[1].ports[0].port"]);
+    assert!(policy("5432").is_empty() && policy("'sql'").is_empty());
+    let service = object("v1", "Service", "ports: [{port: 80, targetPort: '8080'}]");
+    assert_eq!(faulty_fields(service), ["spec.ports[0].targetPort"]);
+}
+
+const CONTAINER: &str = "containers: [{name: c, ports: [{containerPort: 80}]}]";
