@@ -5,6 +5,7 @@
 //!
 //! Must not: be linked into the product, or depend on it: `cargo xtask` has to compile quickly.
 
+pub mod api_server;
 pub mod cache;
 pub mod kind;
 pub mod machines;

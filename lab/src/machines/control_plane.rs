@@ -4,12 +4,14 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
 use super::kubernetes::Kubernetes;
 use super::network::{self, POD_NETWORKS, ROUTER, SERVICE_NETWORKS};
 use super::sandbox::Sandbox;
+use crate::api_server::ApiServer;
 use crate::program::{eventually, run};
 
 /// Name of the administrator's kubeconfig in the sandbox's folder.
@@ -66,11 +68,18 @@ networking: {{podSubnet: '{POD_NETWORKS}', serviceSubnet: '{SERVICE_NETWORKS}'}}
             let words = format!("bin/{name} {options}");
             sandbox.start_daemon(name, words.split_whitespace())
         };
-        start("etcd", ETCD)?;
-        let addresses = format!(
-            "--bind-address={ROUTER} --advertise-address={advertised} --service-cluster-ip-range={SERVICE_NETWORKS}"
-        );
-        start("kube-apiserver", &format!("{API_SERVER} {addresses}"))?;
+        let server = ApiServer {
+            identity: ["pki/apiserver.crt", "pki/apiserver.key"].map(Path::new),
+            client_ca: Path::new("pki/ca.crt"),
+            token_keys: ["pki/sa.pub", "pki/sa.key"].map(Path::new),
+            service_networks: SERVICE_NETWORKS,
+            options: &format!(
+                "{API_SERVER} --bind-address={ROUTER} --advertise-address={advertised}"
+            ),
+        };
+        for (name, arguments) in server.programs() {
+            start(name, &arguments.join(" "))?;
+        }
         eventually(|| control_plane.kubectl("get --raw /readyz"))
             .with_context(|| sandbox.last_words("kube-apiserver"))?;
         let manager = format!("{CONTROLLER_MANAGER} --cluster-cidr={POD_NETWORKS}");
@@ -130,12 +139,8 @@ bin/kubeadm init phase kubeconfig super-admin --config=kubeadm.yaml --kubeconfig
 for part in controller-manager scheduler; do
     bin/kubeadm kubeconfig user --config=kubeadm.yaml --client-name=system:kube-$part >$part.conf
 done"#;
-const ETCD: &str = "--data-dir=etcd --unsafe-no-fsync --log-level=warn";
-const API_SERVER: &str = "--etcd-servers=http://127.0.0.1:2379 --allow-privileged
+const API_SERVER: &str = "--allow-privileged
     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction
-    --tls-cert-file=pki/apiserver.crt --tls-private-key-file=pki/apiserver.key --client-ca-file=pki/ca.crt
-    --service-account-issuer=https://kubernetes.default.svc.cluster.local
-    --service-account-key-file=pki/sa.pub --service-account-signing-key-file=pki/sa.key
     --kubelet-client-certificate=pki/apiserver-kubelet-client.crt --kubelet-client-key=pki/apiserver-kubelet-client.key
     --kubelet-preferred-address-types=InternalIP --kubelet-timeout=60s";
 /// An emulated node reports late, so it gets more time than usual before it counts as lost.

@@ -15,6 +15,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde_json::Value;
 use tokio::time::sleep;
+use weft_lab::api_server::ApiServer;
 use weft_stream::TlsFiles;
 
 use super::SERVICE_NETWORK;
@@ -27,28 +28,20 @@ pub(super) struct RealServer {
 
 impl RealServer {
     pub(super) fn start(port: u16, tls: &TlsFiles, directory: &Path, logs: &Path) -> Result<Self> {
-        let mut etcd = Command::new("etcd");
-        etcd.args(ETCD.split_whitespace()).current_dir(directory);
-        let mut server = Command::new("kube-apiserver");
-        server
-            .args(API_SERVER.split_whitespace())
-            .arg(format!("--secure-port={port}"))
-            .arg(format!("--service-cluster-ip-range={SERVICE_NETWORK}"))
-            .current_dir(directory);
-        for (option, file) in [
-            ("--tls-cert-file", &tls.certificate),
-            ("--tls-private-key-file", &tls.private_key),
-            ("--client-ca-file", &tls.ca_certificate),
+        let identity = [&*tls.certificate, &*tls.private_key];
+        let server = ApiServer {
+            identity,
+            client_ca: &tls.ca_certificate,
             // The server needs a key for tokens, although none is issued.
-            ("--service-account-key-file", &tls.certificate),
-            ("--service-account-signing-key-file", &tls.private_key),
-        ] {
-            server.arg(option).arg(file);
-        }
-        let processes = RefCell::new([
-            Child::start("etcd", &mut etcd, &logs.join("etcd.log"))?,
-            Child::start("kube-apiserver", &mut server, &logs.join("api-server.log"))?,
-        ]);
+            token_keys: identity,
+            service_networks: SERVICE_NETWORK,
+            options: &format!("{OPTIONS} --secure-port={port}"),
+        };
+        let [etcd, server] = server.programs().map(|(name, arguments)| {
+            let (mut command, log) = (Command::new(name), logs.join(format!("{name}.log")));
+            Child::start(name, command.args(arguments).current_dir(directory), &log)
+        });
+        let processes = RefCell::new([etcd?, server?]);
         Ok(RealServer { processes })
     }
 
@@ -93,8 +86,6 @@ pub(super) async fn request(
 }
 
 const PAUSE: Duration = Duration::from_millis(250);
-const ETCD: &str = "--data-dir=etcd --unsafe-no-fsync --log-level=warn";
-const API_SERVER: &str = "--etcd-servers=http://127.0.0.1:2379 --cert-dir=.
-    --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none
-    --authorization-mode=AlwaysAllow --anonymous-auth=false --disable-admission-plugins=ServiceAccount
-    --service-account-issuer=https://kubernetes.default.svc";
+const OPTIONS: &str = "--cert-dir=. --bind-address=127.0.0.1 --advertise-address=127.0.0.1
+    --endpoint-reconciler-type=none --authorization-mode=AlwaysAllow --anonymous-auth=false
+    --disable-admission-plugins=ServiceAccount";
