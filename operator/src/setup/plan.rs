@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use weft_schema::internal::migration::Stage;
+use weft_schema::internal::node::own_addresses;
 
 use super::{AUTHORITIES, BOOT, NODE, STATE};
 use crate::trust::{VALID, digest};
@@ -37,8 +38,7 @@ pub(super) struct SetupNode {
     /// Boot ID, which changes with every boot. Empty until the kubelet has reported it. Until then,
     /// the node gets no Job.
     pub(super) boot: String,
-    /// Addresses of the node's database and switch, and of its tunnels: those of type `InternalIP`,
-    /// or else those of type `ExternalIP`.
+    /// Addresses of the node's database and switch, and of its tunnels: its [`own_addresses`].
     pub(super) addresses: Vec<String>,
     /// Time since which the node is not ready, in seconds since 1970. `None` if it is ready.
     pub(super) unready_since: Option<i64>,
@@ -143,12 +143,10 @@ impl SetupNode {
         let info = status.and_then(|status| status.node_info.as_ref());
         let addresses = status.and_then(|status| status.addresses.as_ref());
         let addresses = addresses.into_iter().flatten();
-        // The kubelet chooses `status.hostIP` of the Job's pod in the same way.
-        let kind = match addresses.clone().any(|it| it.type_ == "InternalIP") {
-            true => "InternalIP",
-            false => "ExternalIP",
-        };
-        let addresses = addresses.filter(|it| it.type_ == kind);
+        let addresses = own_addresses(|kind| {
+            let of_type = addresses.clone().filter(move |it| it.type_ == kind);
+            of_type.filter_map(|it| it.address.parse().ok())
+        });
         let conditions = status.and_then(|status| status.conditions.as_ref());
         let conditions = conditions.map_or(&[][..], Vec::as_slice);
         let is_known = conditions.iter().any(|it| it.type_ == "Ready");
@@ -165,7 +163,7 @@ impl SetupNode {
             name: node.metadata.name.clone().unwrap_or_default(),
             uid: node.metadata.uid.clone().unwrap_or_default(),
             boot: info.map(|info| info.boot_id.clone()).unwrap_or_default(),
-            addresses: addresses.map(|it| it.address.clone()).collect(),
+            addresses: addresses.iter().map(ToString::to_string).collect(),
             unready_since: match is_known {
                 true => since.min(),
                 false => Some(0),
