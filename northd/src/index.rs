@@ -51,7 +51,7 @@ mod problems;
 pub(crate) mod resource;
 pub(crate) mod row;
 mod rows;
-mod services;
+pub(crate) mod services;
 mod settings;
 mod topology;
 mod translate;

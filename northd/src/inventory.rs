@@ -20,7 +20,8 @@ pub struct Inventory {
     pub objects: Vec<Resource>,
     /// The objects that create pods.
     pub workloads: Vec<Workload>,
-    /// The `spec` of each *opaque* object of files. Its effect on connections is in neither list:
-    /// it has containers outside a pod template, is a virtual machine, or a Pod with a `hostPort`.
+    /// Labels and `spec` of each *opaque* object of files. Its effect on connections is in neither
+    /// list: it has containers outside a pod template, is a virtual machine, or a Pod with a
+    /// `hostPort`.
     pub opaque: BTreeMap<ObjectRef, Value>,
 }

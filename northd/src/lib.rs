@@ -41,6 +41,7 @@ pub mod internal {
     pub use crate::index::explain::{labels_of_pod, migration_progress, node_with};
     pub use crate::index::resource::{Custom, Resource};
     pub use crate::index::row::Row;
+    pub use crate::index::services::written_source_ranges;
     pub use crate::index::trial::Trial;
     pub use crate::inventory::Inventory;
     pub use crate::inventory::workload::Workload;

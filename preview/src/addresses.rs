@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Subnets, Ipv6Subnets};
 use serde_json::Value;
-use weft_northd::internal::Resource;
+use weft_northd::internal::{Resource, written_source_ranges};
 use weft_schema::service::NODE_PORTS;
 
 use crate::change::Edits;
@@ -115,7 +115,7 @@ fn after(network: &IpNet) -> Option<IpAddr> {
 }
 
 fn add_networks(object: &Resource, networks: &mut Vec<IpNet>) {
-    let mut add = |text: &String| networks.extend(text.trim().parse::<IpNet>());
+    let mut add = |text: &str| networks.extend(text.trim().parse::<IpNet>());
     match object {
         Resource::NetworkPolicy(policy) => {
             let Some(spec) = &policy.spec else { return };
@@ -123,13 +123,13 @@ fn add_networks(object: &Resource, networks: &mut Vec<IpNet>) {
             let peers = senders.chain(spec.egress.iter().flatten().map(|it| &it.to));
             for block in peers.flatten().flatten().flat_map(|it| &it.ip_block) {
                 add(&block.cidr);
-                block.except.iter().flatten().for_each(&mut add);
+                block.except.iter().flatten().for_each(|it| add(it));
             }
         }
         Resource::Service(service) => {
-            let specs = service.spec.iter();
-            let ranges = specs.flat_map(|it| &it.load_balancer_source_ranges);
-            ranges.flatten().for_each(add);
+            for (_, range) in written_source_ranges(service) {
+                add(range);
+            }
         }
         Resource::ClusterPolicy(object) => {
             each_text(&object.spec, &mut add);
@@ -138,7 +138,7 @@ fn add_networks(object: &Resource, networks: &mut Vec<IpNet>) {
     }
 }
 
-fn each_text(value: &Value, visit: &mut impl FnMut(&String)) {
+fn each_text(value: &Value, visit: &mut impl FnMut(&str)) {
     match value {
         Value::String(text) => visit(text),
         Value::Array(items) => items.iter().for_each(|it| each_text(it, visit)),

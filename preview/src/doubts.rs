@@ -6,11 +6,10 @@
 use std::collections::BTreeSet;
 
 use ipnet::IpNet;
-use k8s_openapi::api::core::v1::Service;
 use weft_inspect::internal::list;
 use weft_northd::ObjectRef;
 use weft_northd::index::Pod;
-use weft_northd::internal::Resource;
+use weft_northd::internal::{Resource, written_source_ranges};
 
 use crate::change::Edits;
 use crate::cluster::{Cluster, Origin};
@@ -96,17 +95,10 @@ impl<'a> Exposure<'a> {
         let Resource::Service(service) = object else {
             return None;
         };
-        let Service { metadata, spec, .. } = &**service;
-        let spec = spec
-            .as_ref()
-            .filter(|it| it.type_.as_deref() == Some("LoadBalancer"))?;
-        let written = spec.load_balancer_source_ranges.iter().flatten();
-        let mut ranges = Vec::from_iter(written.map(|it| it.trim()));
-        if ranges.is_empty() {
-            let annotated = metadata.annotations.iter().filter_map(|it| it.get(RANGES));
-            ranges.extend(annotated.flat_map(|it| it.split(',')).map(str::trim));
-            ranges.retain(|it| !it.is_empty());
-        }
+        let spec = service.spec.as_ref();
+        let spec = spec.filter(|it| it.type_.as_deref() == Some("LoadBalancer"))?;
+        let written = written_source_ranges(service).into_iter();
+        let ranges = Vec::from_iter(written.map(|(_, text)| text.trim()));
         let ports = spec.ports.iter().flatten();
         let ports = ports.map(|it| (it.protocol.as_deref().unwrap_or("TCP"), it.port));
         Some(Self {
@@ -125,6 +117,3 @@ impl<'a> Exposure<'a> {
         (self.ranges.is_empty() || has_clients) && self.ports.is_superset(&other.ports)
     }
 }
-
-/// The annotation that applies if the field `loadBalancerSourceRanges` is empty.
-const RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";

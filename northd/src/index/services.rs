@@ -76,6 +76,7 @@ pub use self::ingress::{INGRESS, LOAD_BALANCER_CLASS};
 pub(crate) use self::ingress::{has_recorded_addresses, read as read_addresses, status_with};
 pub use self::listeners::{Listener, Unserved};
 pub(crate) use self::rows::{GroupId, ServiceRows};
+pub use self::spec::written_source_ranges;
 
 /// All Services, and the state from which their rows are computed.
 #[derive(Debug)]

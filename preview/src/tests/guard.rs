@@ -86,7 +86,10 @@ fn changed_pods_outside_a_template_are_not_known() {
         let cluster = shop(&old);
         assert_eq!(guarded(&cluster, &old).0, Exit::Fine);
         let new = object(api, kind, &format!("more: 1, {spec}"));
-        assert_doubts(&cluster, &new, &format!("{kind} shop/front"));
+        let labelled = old.replace("name: front", "name: front, labels: {app: web}");
+        for new in [new, labelled] {
+            assert_doubts(&cluster, &new, &format!("{kind} shop/front"));
+        }
     }
 }
 

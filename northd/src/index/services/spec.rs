@@ -22,6 +22,7 @@ use crate::index::objects::protocol::Protocol;
 use crate::index::workloads::labels::LabelSet;
 
 pub(super) use self::read::read;
+pub use self::source_ranges::written_source_ranges;
 
 /// A Service that has virtual addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]

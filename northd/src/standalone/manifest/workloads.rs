@@ -49,22 +49,23 @@ impl Repository {
         if is_read {
             let has_host_ports = |pod: SparsePod| !workload::host_ports(&pod.0).is_empty();
             if reference.kind == "Pod" && json.read().is_ok_and(has_host_ports) {
-                self.opaque.insert(reference, json.read::<Any>()?.spec);
+                self.opaque
+                    .insert(reference, json.read::<Any>()?.into_value());
             }
             return Ok(false);
         }
         if namesake.is_some() {
             reference.kind = format!("{}.{group}", reference.kind);
         }
-        let Any { spec } = json.read()?;
-        let has_template = spec
+        let any: Any = json.read()?;
+        let has_template = (any.spec)
             .pointer("/template/spec/containers")
             .is_some_and(Value::is_array);
         if has_template && self.add_workload(json, &reference).is_ok() {
             return Ok(true);
         }
-        if has_containers(&spec) || group == "kubevirt.io" {
-            self.opaque.insert(reference, spec);
+        if has_containers(&any.spec) || group == "kubevirt.io" {
+            self.opaque.insert(reference, any.into_value());
         }
         Ok(true)
     }
@@ -80,7 +81,17 @@ impl Repository {
 #[derive(Debug, Deserialize)]
 struct Any {
     #[serde(default)]
+    metadata: Value,
+    #[serde(default)]
     spec: Value,
+}
+
+impl Any {
+    /// Returns the parts that can change its connections. Its pods may inherit its labels.
+    fn into_value(self) -> Value {
+        let labels = self.metadata.get("labels").cloned().unwrap_or_default();
+        Value::Array(vec![labels, self.spec])
+    }
 }
 
 /// Returns whether an API group belongs to another project than Kubernetes.

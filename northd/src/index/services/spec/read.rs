@@ -89,7 +89,7 @@ pub(crate) fn read(
         pools: reading.pools_of(&external),
         sharing_key: reading.sharing_key().filter(|_| kind == "LoadBalancer"),
         source_ranges: match kind {
-            "LoadBalancer" => reading.source_ranges(spec),
+            "LoadBalancer" => reading.source_ranges(),
             _ => None,
         },
         is_published: balancer.is_published,

@@ -8,18 +8,27 @@ use k8s_openapi::api::core::v1 as core;
 use super::reading::Reading;
 use crate::index::objects::annotations;
 
+/// Returns each text of `spec.loadBalancerSourceRanges`, or else of the older annotation, with the
+/// path of its field. Empty if the Service has neither, and so admits all clients.
+#[must_use]
+pub fn written_source_ranges(service: &core::Service) -> Vec<(String, &str)> {
+    let specs = service.spec.iter();
+    let texts = specs.flat_map(|it| it.load_balancer_source_ranges.iter().flatten());
+    let field = |(number, text)| (format!("spec.loadBalancerSourceRanges[{number}]"), text);
+    let mut written = Vec::from_iter(texts.map(String::as_str).enumerate().map(field));
+    let list = service.metadata.annotations.as_ref();
+    let list = list.and_then(|it| it.get(ANNOTATION));
+    if let Some(list) = list.filter(|it| written.is_empty() && !it.trim().is_empty()) {
+        let texts = list.split(',');
+        written.extend(texts.map(|text| (annotations::field(ANNOTATION), text)));
+    }
+    written
+}
+
 impl Reading<'_> {
-    /// Returns the valid networks of `spec.loadBalancerSourceRanges`, or else of the older
-    /// annotation. `None` if the Service has neither, and so admits all clients.
-    pub(super) fn source_ranges(&mut self, spec: &core::ServiceSpec) -> Option<Vec<IpNet>> {
-        let field = |(number, text)| (format!("spec.loadBalancerSourceRanges[{number}]"), text);
-        let texts = spec.load_balancer_source_ranges.iter().flatten();
-        let mut written = Vec::from_iter(texts.map(String::as_str).enumerate().map(field));
-        if written.is_empty() {
-            let list = self.annotation(ANNOTATION);
-            let texts = list.filter(|it| !it.trim().is_empty())?.split(',');
-            written.extend(texts.map(|text| (annotations::field(ANNOTATION), text)));
-        }
+    /// Returns the valid networks among the [`written_source_ranges`]. `None` if none is written.
+    pub(super) fn source_ranges(&mut self) -> Option<Vec<IpNet>> {
+        let written = Some(written_source_ranges(self.service)).filter(|it| !it.is_empty())?;
         let mut networks = Vec::new();
         for (field, text) in written {
             match text.trim().parse::<IpNet>() {
