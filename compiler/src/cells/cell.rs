@@ -309,12 +309,14 @@ macro_rules! table {
     relation SnatsTo(router: Uuid, address: IpAddr) -> Uuid;
     /// Load balancers of a set, or of a router, that have the same virtual address.
     relation VipClaims(set: Uuid, vip: balancer::Vip) -> Uuid;
-    /// Ports that list this address, or name it in port security, beside another of its family.
+    /// Ports that list this address, or name it in port security, and may use another one.
     relation PortsWithAlias(switch: Uuid, address: IpAddr) -> Uuid;
     /// Ports of a switch that have such addresses.
     relation PortsWithAliases(switch: Uuid) -> Uuid;
     /// Hairpin addresses in a set of load balancers.
     relation HairpinsOf(set: Uuid) -> IpAddr;
+    /// Sources of hairpins to an endpoint in a set. Not filled for Services.
+    relation HairpinsTo(set: Uuid, endpoint: IpAddr) -> IpAddr;
     /// Ports of a router with a route table.
     relation TabledPorts(router: Uuid) -> Uuid;
     /// Ports of a router with this route table.
@@ -440,6 +442,8 @@ macro_rules! table {
     computed Place(port: Uuid) -> model::Place = place::place;
     /// The same for a localport, which is on many nodes.
     computed Localport(port: Uuid) -> Arc<[model::Place]> = localport::interfaces;
+    /// Localports of a switch.
+    relation LocalportsOf(switch: Uuid) -> Uuid;
     /// The nodes that serve an external port, the preferred one first.
     computed ExternalNodes(port: Uuid) -> Arc<[NodeName]> = external::nodes;
     /// External ports of a switch.
@@ -535,7 +539,8 @@ macro_rules! table {
     computed ParsedHolderGroup(group: Uuid) -> Arc<holder::ParsedGroup> = holder::row::parse;
     /// Groups that claim an address.
     relation HolderClaims(address: IpAddr) -> Uuid;
-    /// The addresses of a group or of a split router, and the nodes that can hold them.
+    /// The addresses of a group or of a split router, and the nodes that can hold them. An external
+    /// port has only such nodes.
     computed HolderGroup(group: Uuid) -> Arc<holder::HolderGroup> = holder::row::resolve;
     /// Demands [`Rerouted`] for each port of a group.
     computed ReroutedGroup(group: Uuid) -> () = router_policy::row::group;

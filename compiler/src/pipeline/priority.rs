@@ -120,6 +120,8 @@ priorities! {
     "ls_out_unsnat" {
         CLOSED_RECEIVER    1000 "drops packets to a port that is not open yet";
         FROM_EGRESS         110 "stands for the flow that sends a packet with an egress address";
+        HAIRPIN_ROUTED      105 "marks a packet that a router has returned to its sender";
+        HAIRPIN_RETURNED    104 "replaces its source, if it goes to an endpoint";
         HOST_UNSNAT         100 "restores the address of a client beyond the host";
         SAVE_NETWORK         10 "saves the upper half of the IPv6 source, for reversed replies";
     }
@@ -210,7 +212,7 @@ priorities! {
     }
     "ls_out_check_port_sec" {
         COPY_RECEIVED       250 "copies tracked packets to the target of a migration";
-        ONLY_FROM_HOLDER    200 "lets only the holder send a router's frames to a physical network";
+        ONLY_FROM_HOLDER    200 "lets only the holder send frames of a router or localport to a physical network";
         FROM_PEER           150 "delivers packets from a port's listed peers";
         FROM_STRANGER       140 "drops all other IP packets to such a port";
         TO_SECURED_MAC      130 "delivers to a MAC in port security, if the port may have others";

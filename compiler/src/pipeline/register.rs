@@ -193,6 +193,16 @@ pub mod balancing {
         Symbol::Reg0.bit(12)
     }
 
+    /// The packet may be the reply to a hairpin that connection tracking has translated.
+    pub(crate) fn may_be_reply() -> Part {
+        Symbol::Reg0.bit(13)
+    }
+
+    /// In egress: the packet has an address of its receiver as source.
+    pub(crate) fn has_returned() -> Part {
+        Symbol::Reg0.bit(14)
+    }
+
     /// Hairpin address: replaces the IPv4 source of a packet if its sender is also the selected
     /// endpoint.
     pub const HAIRPIN4: Symbol = Symbol::Reg1;
@@ -414,6 +424,7 @@ uses! {
     "reg0[3]"      "switch, ls_out_pre_lb to ls_out_track"        "load balancing has sent the packet through connection tracking";
     "reg0[12]"     "switch, ls_in_lb"                             "a new connection from a switch that lists the row with the networks of Services";
     "reg0[13]"     "switch, ls_in_pre_lb to ls_in_pre_stateful"   "the packet may be the reply to a tracked hairpin";
+    "reg0[14]"     "switch, ls_out_unsnat"                        "the source is an address of the egress port";
     "reg1"         "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv4";
     "xxreg1"       "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv6";
     "reg2"         "switch, ls_in_lb"                             "number of the client's endpoint, for session affinity";

@@ -124,7 +124,7 @@ stages! {
     LrInLargerPkts    Router Ingress 15 "lr_in_larger_pkts"     "reports packets that are too long to their sender";
     LrInArpResolve    Router Ingress 16 "lr_in_arp_resolve"     "finds the MAC of the next hop";
     LrInLocal         Router Ingress 20 "lr_in_local"           "entered from other stages, by packets to the router itself: answers pings, and refuses TCP and UDP";
-    LsOutUnsnat       Switch Egress  0  "ls_out_unsnat"         "answers to a host's own address: restores the address of the client as destination";
+    LsOutUnsnat       Switch Egress  0  "ls_out_unsnat"         "answers to a host's own address: restores the address of the client as destination; translates routed hairpins";
     LsOutPreLb        Switch Egress  1  "ls_out_pre_lb"         "sends possible answers of endpoints through connection tracking, which restores the virtual address as source";
     LsOutPoliced      Switch Egress  2  "ls_out_policed"        "finds the ports that have ACLs; packets to all others skip the next stages";
     LsOutTrack        Switch Egress  3  "ls_out_track"          "sends packets through connection tracking, unless load balancing has done so";

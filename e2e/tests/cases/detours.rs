@@ -64,6 +64,55 @@ pub(super) async fn a_port_with_stateful_acls_reaches_each_of_its_addresses_thro
     .await
 }
 
+/// The endpoints are in no port's `addresses`. One pair is on two ports, and one is in a prefix.
+pub(super) async fn a_port_reaches_an_address_that_others_may_have_through_a_balancer() -> Result<()>
+{
+    lan::run(async |lab, [a, b, c]| {
+        let (own, balanced) = (
+            ips(["10.91.0.50", "fd91::50", "10.91.0.70", "fd91::70"]),
+            ips(["10.96.0.50", "fd96::50", "10.96.0.70", "fd96::70"]),
+        );
+        let mut rows = String::new();
+        for (name, host) in [("a", 2), ("b", 3)] {
+            let pairs = "10.91.0.50 fd91::50 10.91.0.64/26 fd91::60/123";
+            let all = format!("0a:00:00:00:91:0{host} 10.91.0.{host} fd91::{host} {pairs}");
+            rows += &format!("lsp-set-port-security hand_{name} {}\n", quoted(&all));
+        }
+        for (own, balanced) in own.into_iter().zip(balanced) {
+            let (length, rest) = match own.is_ipv4() {
+                true => (32, ""),
+                false => (128, "nodad preferred_lft 0"),
+            };
+            let add = format!("ip address add {own}/{length} dev eth0 {rest}");
+            sh(a.netns(), &add)?;
+            let [from, to] = [(balanced, 2222), (own, 8080)].map(SocketAddr::from);
+            rows += &format!("lb-add tcp {from} {to} tcp\nlb-add udp {from} {to} udp\n");
+        }
+        lab.nbctl(&(rows + "ls-lb-add lan tcp\nls-lb-add lan udp"))
+            .await?;
+        let _witness = Witness::start_at(a.netns(), "a", 8080, &own)?;
+        let stateful = [
+            (STAGES[0], "allow-related", "tcp.dst==2222||udp.dst==2222"),
+            (STAGES[0], "drop", "ip"),
+            (STAGES[2], "allow-related", "tcp.dst==8080||udp.dst==8080"),
+            (STAGES[2], "drop", "ip"),
+        ];
+        for acls in [&[][..], &stateful] {
+            set_acls(lab, acls).await?;
+            for over in [Over::Tcp, Over::Udp] {
+                is_seen(a.netns(), over, (balanced, 2222), balanced).await?;
+                for (client, host) in [(b, 3), (c, 4)] {
+                    let (four, six) = (format!("10.91.0.{host}"), format!("fd91::{host}"));
+                    let kept = ips([&four, &six, &four, &six]);
+                    is_seen(client.netns(), over, (balanced, 2222), kept).await?;
+                }
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
 pub(super) async fn a_reply_without_its_request_passes_unless_a_rule_is_stateful_or_matches()
 -> Result<()> {
     lan::run(async |lab, [a, b, _]| {

@@ -318,6 +318,7 @@ cases! {
     providers::only_the_machine_of_an_external_port_reaches_a_localport,
     providers::a_restart_while_a_node_is_silent_changes_no_flow_of_the_others,
     detours::a_port_with_stateful_acls_reaches_each_of_its_addresses_through_a_balancer.datapath(),
+    detours::a_port_reaches_an_address_that_others_may_have_through_a_balancer,
     detours::a_reply_without_its_request_passes_unless_a_rule_is_stateful_or_matches,
     gateways::a_gateway_port_fails_over_with_and_without_a_controller,
     gateways::a_router_leaves_a_node_whose_physical_network_has_no_link,

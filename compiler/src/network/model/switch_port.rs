@@ -45,6 +45,13 @@ impl SwitchPort {
             .flat_map(|(mac, ips)| ips.iter().map(move |ip| (*mac, *ip)))
     }
 
+    /// Returns true if the port has `unknown`, or port security allows more than its own addresses.
+    pub(crate) fn has_unlisted_addresses(&self) -> bool {
+        let is_listed = |network: &IpNet| self.ips().any(|(_, ip)| IpNet::from(ip) == *network);
+        let mut allowed = self.security.iter().flat_map(|entry| &entry.networks);
+        self.takes_unknown || !allowed.all(is_listed)
+    }
+
     /// Returns true if port security lets the port send from any IP address.
     pub(crate) fn is_unguarded(&self) -> bool {
         self.security.is_empty() || self.security.iter().any(|entry| entry.networks.is_empty())

@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ipnet::IpNet;
 use uuid::Uuid;
 
 use super::domain::nodes_of_domain;
@@ -27,11 +26,8 @@ use crate::routing::route::model::NextHop;
 /// its own addresses.
 pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitchPort) {
     let port = &parsed.claimed;
-    let listed = || port.addresses.iter().flat_map(|(_, ips)| ips);
-    let is_listed = |network: &IpNet| listed().any(|ip| IpNet::from(*ip) == *network);
-    let mut allowed = port.security.iter().flat_map(|entry| &entry.networks);
     let is_virtual = port.kind == PortKind::Virtual;
-    if is_virtual || port.takes_unknown || parsed.has_bare_mac || !allowed.all(is_listed) {
+    if is_virtual || parsed.has_bare_mac || port.has_unlisted_addresses() {
         reader.put(cell::Obstacles(port.switch), Obstacle::UnknownAddresses);
         record(reader, port.switch, uuid);
     }

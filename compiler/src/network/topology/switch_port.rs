@@ -321,7 +321,7 @@ fn probes(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Arc<Pr
     parsed.map(Arc::new)
 }
 
-/// Records the addresses of a port that has several of one family, for hairpins of load balancers.
+/// Records the addresses of a port that may use several, for hairpins of load balancers.
 fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
     let secured = port.security.iter().flat_map(|it| &it.networks);
     let secured = secured.filter(|it| it.prefix_len() == it.max_prefix_len());
@@ -331,7 +331,8 @@ fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
             .chain(secured.clone().map(ipnet::IpNet::addr))
     };
     for ip in all().filter(|_| port.kind == PortKind::Interface) {
-        if all().any(|other| other != ip && other.is_ipv4() == ip.is_ipv4()) {
+        let has_several = all().any(|other| other != ip && other.is_ipv4() == ip.is_ipv4());
+        if has_several || port.has_unlisted_addresses() {
             reader.put(cell::PortsWithAlias(port.switch, ip), uuid);
             reader.put(cell::PortsWithAliases(port.switch), uuid);
         }

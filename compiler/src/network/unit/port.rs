@@ -142,11 +142,9 @@ fn compile_at(
         .read(cell::BalancerSetOf(switch_port.switch))
         .is_some()
     {
-        for (_, ip) in switch_port.ips() {
-            balancer::flow::hairpin(unit.draft, unit.datapath, ip, &unit.here);
-            if switch_port.is_host {
-                host::replace_source(unit.draft, unit.datapath, &switch_port.name, ip, &unit.here);
-            }
+        balancer::flow::hairpins(unit.draft, switch_port, &unit.here);
+        for (_, ip) in switch_port.ips().filter(|_| switch_port.is_host) {
+            host::replace_source(unit.draft, unit.datapath, &switch_port.name, ip, &unit.here);
         }
     }
     if switch_port.takes_unknown && !place.is_target() {

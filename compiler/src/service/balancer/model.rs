@@ -3,6 +3,7 @@
 //! A load balancer has *virtual addresses*, each with the *endpoints* that it is translated to.
 //! Switches that list the same load balancers and groups form a *set*, and share their flows.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
@@ -54,6 +55,15 @@ pub(crate) struct Balancer {
 }
 
 impl Balancer {
+    /// Returns each endpoint's address, with each address that is the source of hairpins to it.
+    pub(crate) fn hairpins(&self) -> BTreeSet<(IpAddr, IpAddr)> {
+        let pairs = self.addresses.iter().flat_map(|it| {
+            let hairpin = self.hairpin_for(it.vip.address).unwrap_or(it.vip.address);
+            it.endpoints.iter().map(move |it| (it.address, hairpin))
+        });
+        pairs.collect()
+    }
+
     /// Returns the configured hairpin address with the family of `address`.
     pub(crate) fn hairpin_for(&self, address: IpAddr) -> Option<IpAddr> {
         let mut all = self.hairpin.iter().copied();

@@ -140,6 +140,13 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
             reader.put(cell::HairpinsOf(*set), *address);
         }
     }
+    if !row.external_ids.contains_key(keys::OWNER) {
+        for (endpoint, hairpin) in parsed.hairpins() {
+            for set in parsed.sets.iter().filter(|_| endpoint != hairpin) {
+                reader.put(cell::HairpinsTo(*set, endpoint), hairpin);
+            }
+        }
+    }
     Some(Arc::new(parsed))
 }
 

@@ -4,38 +4,56 @@
 //!
 //! If the source is the endpoint's address, the reply's source shows where it belongs, so nothing
 //! is tracked (`compile_set` in `flow.rs`). A port with several addresses may send from another
-//! one, which connection tracking has to remember:
+//! one, which connection tracking has to remember. Such a request is recognized by the one of its
+//! two addresses that only the port can have:
 //!
 //! ```text
-//!   request   ls_in_lb_snat       to the endpoint, from another address   ct_snat(hairpin address)
-//!             ls_in_hairpin       from the hairpin address                back out of the port
-//!   reply     ls_in_pre_lb        from the endpoint to the hairpin address   ct_snat
-//!             ls_in_pre_stateful  a reply of such a connection            back out of the port
+//!   the endpoint   ls_in_lb_snat       to it, from another address      ct_snat(hairpin address)
+//!                  ls_in_hairpin       from the hairpin address         back out of the port
+//!   the source     ls_out_unsnat       routed back to its own port      ct_snat(hairpin address)
+//!   reply          ls_in_pre_lb        to the hairpin address           ct_snat
+//!                  ls_in_pre_stateful  a reply of such a connection     back out of the port
 //! ```
 //!
-//! Must not: return a packet for an address that another port may have.
+//! Must not: return a packet for an address that another port may have. Nor may a request skip the
+//! ACLs because of its source, which others can forge.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use uuid::Uuid;
-use weft_expr::{Action, NatSide, Symbol, inport};
+use weft_expr::{Action, Expr, NatSide, Symbol, inport, outport};
 use weft_schema::keys;
 
 use super::{EVERY_SWITCH, hairpin_register, nodes_of, set_number};
 use crate::cells::cell::{self, Reader};
+use crate::network::model::SwitchPort;
 use crate::network::unit::draft::Draft;
 use crate::network::unit::host::{PORTS, out_again, restore_source};
 use crate::output::expression::{ct_nat, destined_to, sent_from, source_field};
-use crate::output::logical_flow::{Datapath, Scope};
+use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::register::balancing::{self, SET};
 use crate::pipeline::stage::Stage;
 use crate::service::balancer::model::Balancer;
 
+/// Adds the flows for hairpins of a port that is on `here`.
+pub(crate) fn of_port(draft: &mut Draft, port: &SwitchPort, here: &Scope) {
+    let (datapath, stage) = (Datapath::switch(port.switch), Stage::LsOutUnsnat);
+    for (_, ip) in port.ips() {
+        of_address(draft, datapath, ip, here);
+        if port.has_unlisted_addresses() && !port.is_host {
+            let is_new = Symbol::FlagsLoopback.is(0) & balancing::has_returned().is(0);
+            let matches = outport(port.name.clone()) & sent_from(ip) & is_new;
+            let mark = vec![balancing::has_returned().set(1), stage.enter()];
+            draft.flows(datapath, here)(stage, priority::HAIRPIN_ROUTED, matches, mark);
+        }
+    }
+}
+
 /// Adds the flow for hairpins to one address of a port. They leave by the same port, with the
 /// hairpin address as source.
-pub(crate) fn of_address(draft: &mut Draft, datapath: Datapath, ip: IpAddr, here: &Scope) {
+fn of_address(draft: &mut Draft, datapath: Datapath, ip: IpAddr, here: &Scope) {
     let (source, register) = (source_field(ip), hairpin_register(ip));
     let matches = balancing::is_balanced().is(1) & source.is(ip) & destined_to(ip);
     let mut actions = vec![source.copy_from(register)];
@@ -50,84 +68,114 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, ba
     if row.is_some_and(|row| row.external_ids.contains_key(keys::OWNER)) {
         return;
     }
-    let mut pairs = BTreeSet::new();
-    for it in &balancer.addresses {
-        let hairpin = balancer
-            .hairpin_for(it.vip.address)
-            .unwrap_or(it.vip.address);
-        pairs.extend(it.endpoints.iter().map(|it| (it.address, hairpin)));
-    }
+    let pairs = balancer.hairpins();
     let endpoints = BTreeSet::from_iter(pairs.iter().map(|it| it.0));
     for set in &balancer.sets {
         let switches = reader.members(cell::OpenSwitchesOf(*set));
-        for ip in endpoints.iter().filter(|_| !switches.is_empty()) {
-            let is_listed = switches.iter().any(|switch| {
+        let Some(number) = set_number(reader, *set).filter(|_| !switches.is_empty()) else {
+            continue;
+        };
+        let mut unlisted = endpoints.clone();
+        unlisted.retain(|ip| {
+            !switches.iter().any(|switch| {
                 let claim = reader.first(cell::AddressClaims(*switch, *ip));
                 claim.is_some_and(|it| reader.read(cell::Place(it.port())).is_some())
-            });
-            if !is_listed {
-                of_address(draft, EVERY_SWITCH, *ip, &nodes_of(&[*set]));
-            }
+            })
+        });
+        for ip in &unlisted {
+            of_address(draft, EVERY_SWITCH, *ip, &nodes_of(&[*set]));
         }
         for switch in switches {
-            for pair in pairs
-                .iter()
-                .filter(|(endpoint, hairpin)| endpoint != hairpin)
-            {
-                from_other_address(reader, draft, (*set, switch), *pair);
+            for &(endpoint, hairpin) in pairs.iter().filter(|it| it.0 != it.1) {
+                let tracked = Tracked {
+                    switch,
+                    set: (*set, number),
+                    endpoint,
+                    hairpin,
+                };
+                match tracked.owner(reader) {
+                    Some(port) => drop(tracked.by_endpoint(reader, draft, port)),
+                    None if unlisted.contains(&endpoint) => tracked.by_source(reader, draft),
+                    None => {}
+                }
             }
         }
     }
 }
 
-/// Adds the flows of the header's table, if the endpoint is one of several addresses of a port.
-fn from_other_address(
-    reader: &mut Reader<'_>,
-    draft: &mut Draft,
-    (set, switch): (Uuid, Uuid),
-    (endpoint, hairpin): (IpAddr, IpAddr),
-) -> Option<()> {
-    let [port] = reader.members(cell::PortsWithAlias(switch, endpoint))[..] else {
-        return None;
-    };
-    let claim = reader.first(cell::AddressClaims(switch, endpoint));
-    let number = set_number(reader, set).filter(|_| claim.is_none_or(|it| it.port() == port))?;
-    let here = Scope::At(reader.read(cell::Place(port))?.node.clone());
-    let of_port = inport(reader.read(cell::SwitchPort(port))?.name.clone());
-    let mut flows = draft.flows(Datapath::switch(switch), &here);
-    let mut add = |stage, priority, matches, actions| {
-        flows(stage, priority, of_port.clone() & matches, actions);
-    };
-    let request = || balancing::is_balanced().is(1) & destined_to(endpoint);
-    let (stage, plain) = (Stage::LsInLbSnat, request() & sent_from(endpoint));
-    add(stage, priority::HAIRPIN_PLAIN, plain, vec![Action::next()]);
-    let register = hairpin_register(hairpin);
-    // With these source ports, no reply looks like that of an untracked hairpin.
-    let translate = vec![ct_nat(NatSide::Source, Some(hairpin), Some(PORTS))];
-    add(
-        stage,
-        priority::HAIRPIN,
-        request() & register.is(hairpin),
-        translate,
-    );
-    let translated = request() & sent_from(hairpin);
-    add(
-        Stage::LsInHairpin,
-        priority::HAIRPIN,
-        translated,
-        out_again().into(),
-    );
+/// The hairpins to one endpoint from other addresses of its port.
+struct Tracked {
+    switch: Uuid,
+    /// The switch's set of load balancers, and its number.
+    set: (Uuid, u32),
+    endpoint: IpAddr,
+    hairpin: IpAddr,
+}
 
-    let may_be_reply = Symbol::Reg0.bit(13);
-    let restore = vec![SET.set(number), may_be_reply.set(1), restore_source()];
-    let back = sent_from(endpoint) & destined_to(hairpin);
-    add(Stage::LsInPreLb, priority::HAIRPIN_RESTORE, back, restore);
-    let reply = may_be_reply.is(1) & Symbol::CtRpl.is(1) & sent_from(endpoint);
-    add(
-        Stage::LsInPreStateful,
-        priority::HAIRPIN_RESTORED,
-        reply,
-        out_again().into(),
-    );
-    Some(())
+impl Tracked {
+    /// Returns the only port that names the endpoint, if that port has further addresses.
+    fn owner(&self, reader: &mut Reader<'_>) -> Option<Uuid> {
+        let [port] = reader.members(cell::PortsWithAlias(self.switch, self.endpoint))[..] else {
+            return None;
+        };
+        let claim = reader.first(cell::AddressClaims(self.switch, self.endpoint));
+        claim.is_none_or(|it| it.port() == port).then_some(port)
+    }
+
+    /// Adds the flows for requests of the endpoint's [owner](Self::owner).
+    fn by_endpoint(&self, reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) -> Option<()> {
+        let here = Scope::At(reader.read(cell::Place(port))?.node.clone());
+        let of_port = inport(reader.read(cell::SwitchPort(port))?.name.clone());
+        let mut flows = draft.flows(Datapath::switch(self.switch), &here);
+        let mut add = |stage, priority, matches, actions| {
+            flows(stage, priority, of_port.clone() & matches, actions);
+        };
+        let request = || balancing::is_balanced().is(1) & destined_to(self.endpoint);
+        let (stage, plain) = (Stage::LsInLbSnat, request() & sent_from(self.endpoint));
+        add(stage, priority::HAIRPIN_PLAIN, plain, vec![Action::next()]);
+        let other = request() & hairpin_register(self.hairpin).is(self.hairpin);
+        add(stage, priority::HAIRPIN, other, self.translate());
+        let (stage, translated) = (Stage::LsInHairpin, request() & sent_from(self.hairpin));
+        add(stage, priority::HAIRPIN, translated, out_again().into());
+        self.return_replies(add);
+        Some(())
+    }
+
+    /// Adds the flows for an endpoint that any port may have. The router finds that port, and
+    /// [`of_port`] marks a request that has come from there.
+    fn by_source(&self, reader: &mut Reader<'_>, draft: &mut Draft) {
+        if reader.is_empty(cell::UnlistedHosts(self.switch)) {
+            return;
+        }
+        let nodes = Scope::on(NodeSet::Switch(self.switch));
+        let mut add = draft.flows(Datapath::switch(self.switch), &nodes);
+        // The router has cleared the registers, so all load balancers share one hairpin address.
+        let all = reader.members(cell::HairpinsTo(self.set.0, self.endpoint));
+        if all.first() == Some(&self.hairpin) {
+            let returned = balancing::has_returned().is(1) & destined_to(self.endpoint);
+            let stage = Stage::LsOutUnsnat;
+            add(
+                stage,
+                priority::HAIRPIN_RETURNED,
+                returned,
+                self.translate(),
+            );
+        }
+        self.return_replies(add);
+    }
+
+    fn translate(&self) -> Vec<Action> {
+        // With these source ports, no reply looks like that of an untracked hairpin.
+        vec![ct_nat(NatSide::Source, Some(self.hairpin), Some(PORTS))]
+    }
+
+    fn return_replies(&self, mut add: impl FnMut(Stage, u16, Expr, Vec<Action>)) {
+        let (mark, from_endpoint) = (balancing::may_be_reply(), sent_from(self.endpoint));
+        let restore = vec![SET.set(self.set.1), mark.set(1), restore_source()];
+        let back = from_endpoint.clone() & destined_to(self.hairpin);
+        add(Stage::LsInPreLb, priority::HAIRPIN_RESTORE, back, restore);
+        let reply = mark.is(1) & Symbol::CtRpl.is(1) & from_endpoint;
+        let stage = Stage::LsInPreStateful;
+        add(stage, priority::HAIRPIN_RESTORED, reply, out_again().into());
+    }
 }
