@@ -181,8 +181,8 @@ impl Holders {
         all
     }
 
-    /// Returns the holder of each router with a gateway port, or its first candidate if none is
-    /// known.
+    /// Returns the holder of each router with a gateway port and of each external port, or its
+    /// first candidate if none is known.
     pub(crate) fn of_routers(
         &self,
         is_connected: impl Fn(&NodeName) -> bool,

@@ -41,7 +41,8 @@ pub(super) struct View {
     pinned: HashSet<Uuid>,
     /// Nodes of routers that are on one node alone, and the preferred nodes of external ports.
     residences: HashMap<Uuid, NodeName>,
-    /// For each router with a gateway port, the node that serves this port now.
+    /// The node that now serves the gateway port of each router, and each external port that can
+    /// fail over.
     holders: HashMap<Uuid, NodeName>,
     ports: HashMap<Uuid, Port>,
     /// Tunnel keys by port and datapath. By mistake, several datapaths may list a port.
@@ -360,7 +361,8 @@ impl View {
                 let [requested, further] =
                     [requested, further.flatten()].map(|name| name.map(NodeName::from));
                 let bound = self.bindings.get(parent.unwrap_or(name));
-                row.chassis = chassis(bound.or(self.residences.get(port)));
+                let serving = self.holders.get(port).or(self.residences.get(port));
+                row.chassis = chassis(bound.or(serving));
                 row.requested_chassis = chassis(requested.as_ref());
                 let target = chassis(self.targets.get(parent.unwrap_or(name)));
                 row.additional_chassis = Vec::from_iter(target);

@@ -232,6 +232,16 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         is_seen(nodes[2].netns(), Over::Tcp, to_b, host).await?;
         answers("status", 0, &["No problems", "(router gw) on n1"]).await?;
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
+        // n3 lacks the network.
+        lab.nbctl("lrp-set-gateway-chassis gw-outer n3 30").await?;
+        answers(
+            "status",
+            0,
+            &["while n3 has the router", "(router gw) on n1"],
+        )
+        .await?;
+        is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
+        lab.nbctl("lrp-del-gateway-chassis gw-outer n3").await?;
         lab.audit().await?;
 
         lab.nbctl("lr-route-add gw 0.0.0.0/0 10.81.0.50\nlr-nat-add gw dnat 10.81.0.13 10.77.0.5")

@@ -8,14 +8,16 @@
 //! ```
 
 use std::net::{IpAddr, UdpSocket};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use weft_cni::netns::Netns;
 use weft_fabric::fabric::SEGMENT_INTERFACE;
+use weft_fabric::internal::await_alive;
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
-use super::gateways::ips;
+use super::gateways::{ips, set_dead};
 use super::inspect::{answer_with, answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh};
 use super::localnet::{Segment, nothing_is_connected};
@@ -202,37 +204,48 @@ pub(super) async fn only_the_machine_of_an_external_port_reaches_a_localport() -
             "{} 10.81.0.50 fd81::50",
             segment.host("host0").await?.mac
         ));
+        let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
         lab.nbctl(&format!(
             "lsp-add outer metal\nlsp-set-type metal external\nlsp-set-addresses metal {own}
             --id=@n1 create HA_Chassis chassis_name=n1 priority=1
             --id=@n2 create HA_Chassis chassis_name=n2 priority=2
-            --id=@group create HA_Chassis_Group name=rack ha_chassis=@n1,@n2
+            --id=@group create HA_Chassis_Group name=rack ha_chassis=@n1,@n2 \
+                external_ids:weft-watch-interval={interval}
             set Logical_Switch_Port metal ha_chassis_group=@group"
         ))
         .await?;
         southbound::shows("id-1 cr-gw-outer, n2 hand_b, n2 metal, n3 hand_a").await?;
+        // Until its new watch is up, the standby answers too.
+        await_alive(&nodes[0], 1).await?;
         settle(lab).await?;
         let answerer = async |to: IpAddr| ask(nodes[2].netns(), Over::Udp, (to, PORT).into()).await;
         for to in server {
             let (name, _) = eventually(async || answerer(to).await.context(to)).await?;
             ensure!(name == "n2", "{name} has answered");
         }
+        let is_served_by = async |node: &str, bound: &str| {
+            southbound::shows(&format!("id-1 cr-gw-outer, {bound}, n3 hand_a")).await?;
+            // The physical network finds the localport's new place from its reply to this request.
+            eventually(async || {
+                sh(nodes[2].netns(), "ip neighbour flush to 10.81.0.9")?;
+                let (name, _) = answerer(server[0]).await.context("no answer")?;
+                ensure!(name == node, "{name} has answered, not {node}");
+                Ok(())
+            })
+            .await
+        };
         for (state, node, bound) in [
             ("down", "n1", "id-1 metal, n2 hand_b"),
             ("up", "n2", "n2 hand_b, n2 metal"),
         ] {
             let link = ["link", "set", SEGMENT_INTERFACE, state];
             nodes[1].run("ip", &link).await?;
-            southbound::shows(&format!("id-1 cr-gw-outer, {bound}, n3 hand_a")).await?;
-            // The physical network finds the localport's new place from its reply to this request.
-            eventually(async || {
-                sh(nodes[2].netns(), "ip neighbour flush to 10.81.0.9")?;
-                let (name, _) = answerer(server[0]).await.context(state)?;
-                ensure!(name == node, "with the link {state}, {name} has answered");
-                Ok(())
-            })
-            .await?;
+            is_served_by(node, bound).await.context(state)?;
         }
+        set_dead(lab, "n2", true).await?;
+        is_served_by("n1", "id-1 metal, n2 hand_b").await?;
+        set_dead(lab, "n2", false).await?;
+        is_served_by("n2", "n2 hand_b, n2 metal").await?;
         lab.nbctl("lsp-set-addresses metal 0a:00:00:00:81:77")
             .await?;
         settle(lab).await?;

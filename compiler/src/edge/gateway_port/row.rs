@@ -23,7 +23,7 @@ use crate::edge::holder;
 use crate::network::model::Link;
 use crate::network::node::NodeName;
 use crate::network::topology::domain::nodes_of_domain;
-use crate::network::topology::localnet::{is_dead_on, plugged_nodes};
+use crate::network::topology::localnet::{is_linked, plugged_nodes};
 use crate::network::topology::residence::split;
 use crate::network::topology::router_port::diagnostic;
 use crate::output::compilation::unit::Unit;
@@ -74,15 +74,14 @@ pub(crate) fn candidates(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Ca
     Some(Arc::new(candidates))
 }
 
-/// Moves the nodes on which physical networks of a router have no link behind the others. Their
-/// tunnels work, so no watch would fail.
+/// Moves the nodes that lack physical networks of a router, or their links, behind the others.
+/// Their tunnels work, so no watch would fail.
 fn prefer_linked(reader: &mut Reader<'_>, router: Uuid, nodes: &mut [NodeName]) {
-    let is_affected = |it: &NodeName| reader.read(cell::DeadNetworks(it.clone())).is_some();
-    if nodes.iter().any(is_affected) {
+    if nodes.len() > 1 {
         let switches = physical_switches(reader, router);
         nodes.sort_by_cached_key(|node| {
-            let dead = switches.iter().filter(|it| is_dead_on(reader, **it, node));
-            dead.count()
+            let lost = switches.iter().filter(|it| !is_linked(reader, **it, node));
+            lost.count()
         });
     }
 }

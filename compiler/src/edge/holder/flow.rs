@@ -122,10 +122,20 @@ pub(crate) fn compile_group(
     group: Uuid,
     users: &Scope,
 ) -> Option<GroupId> {
-    let id = group_id(reader, group)?;
     let resolved = reader.read(cell::HolderGroup(group)).cloned()?;
+    choose_among(reader, draft, (group, &resolved.candidates), users)
+}
+
+/// Like [`compile_group`], with these candidates.
+pub(crate) fn choose_among(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (group, candidates): (Uuid, &[NodeName]),
+    users: &Scope,
+) -> Option<GroupId> {
+    let id = group_id(reader, group)?;
     let mut choices = Vec::new();
-    for candidate in &resolved.candidates {
+    for candidate in candidates {
         let watch = reader.read(cell::Watch(candidate.clone()));
         let port = watch.map(|watch| watch.port());
         choices.extend(port.zip(tunnel_address(reader, candidate)));

@@ -45,7 +45,8 @@ pub enum Duty {
     /// Every candidate takes the packets that routers send to it. The candidates only watch each
     /// other, so that BGP can withdraw a silent one.
     Route,
-    /// The holder runs a router with a gateway port, which has the addresses.
+    /// The holder runs a router with a gateway port, which has the addresses. Or it serves an
+    /// external port.
     Gateway,
 }
 

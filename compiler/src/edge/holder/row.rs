@@ -29,6 +29,7 @@ use super::model::{Duty, HolderGroup, Outlet, ParsedGroup, Uplinks, Watch, Watch
 use crate::cells::cell::{self, Contribution, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::network::node::NodeName;
+use crate::network::topology::external;
 use crate::network::topology::residence::{known, split};
 use crate::output::compilation::unit::Unit;
 
@@ -94,7 +95,7 @@ pub(crate) fn interval(
 /// gateways and users.
 pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<HolderGroup>> {
     let Some(parsed) = reader.read(cell::ParsedHolderGroup(group)).cloned() else {
-        return of_router(reader, group);
+        return of_router(reader, group).or_else(|| of_external_port(reader, group));
     };
     let row = reader.read(cell::HaChassisGroupRow(group)).cloned()?;
     let mut addresses = parsed.addresses.clone();
@@ -162,6 +163,32 @@ fn of_router(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<HolderGroup>> 
         needs_route: false,
         addresses,
         candidates: candidates.nodes.clone(),
+    }))
+}
+
+/// Returns the group of an external port, which has no addresses (`network/topology/external.rs`).
+fn of_external_port(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<HolderGroup>> {
+    let candidates = reader.read(cell::ExternalNodes(uuid))?.to_vec();
+    let port = reader.read(cell::SwitchPort(uuid)).cloned()?;
+    for localport in reader.members(cell::LocalportsOf(port.switch)) {
+        let group = external::group_of(uuid, localport);
+        reader.contribute(Contribution::HolderGroup(group));
+    }
+    let group = reader.read(cell::SwitchPortRow(uuid))?.ha_chassis_group?;
+    let row = reader.read(cell::HaChassisGroupRow(group)).cloned()?;
+    let ids = &row.external_ids;
+    let interval = interval(reader, ids, |reader, message| report(reader, &row, message));
+    for node in &candidates {
+        reader.put(cell::WatchIntervals(node.clone()), interval);
+        reader.demand(cell::Gateway(node.clone()));
+        watch_from(reader, node, &candidates);
+    }
+    Some(Arc::new(HolderGroup {
+        owner: format!("port {}", port.name),
+        duty: Duty::Gateway,
+        needs_route: false,
+        addresses: Vec::new(),
+        candidates,
     }))
 }
 

@@ -3,13 +3,16 @@
 //!
 //! All nodes of the port's `ha_chassis_group` reply to its DHCP requests. The replies are equal and
 //! keep no state, so no single node has to be chosen.
+//!
+//! A localport is on several nodes, and only one may talk to the machine. So if the switch has a
+//! localport, the nodes are *candidates* that watch each other (`edge/holder.rs`).
 
 use std::sync::Arc;
 
 use uuid::Uuid;
 
 use super::domain::nodes_of_domain;
-use super::localnet::is_dead_on;
+use super::localnet::is_linked;
 use super::localport::interface;
 use super::switch_port::diagnostic;
 use crate::cells::cell::{self, Reader};
@@ -18,8 +21,8 @@ use crate::network::model::{Place, SwitchPort};
 use crate::network::node::NodeName;
 
 /// Returns the known nodes of a port's group, and adds them to the nodes of its *domain*: the
-/// switches and routers that are connected to its switch. Nodes on which the physical network has
-/// no link come last.
+/// switches and routers that are connected to its switch. Nodes without a link to the physical
+/// network come last.
 pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName]>> {
     let row = &reader.read(cell::SwitchPortRow(uuid)).cloned()?;
     let switch = reader.read(cell::SwitchPort(uuid))?.switch;
@@ -30,7 +33,7 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     let group = group.and_then(|it| reader.read(cell::HaChassisGroupRow(it)).cloned());
     let members = group.map_or_else(Vec::new, |it| holder::row::members(reader, &it));
     let mut nodes = holder::row::ranked(reader, members, report);
-    nodes.sort_by_cached_key(|node| is_dead_on(reader, switch, node));
+    nodes.sort_by_cached_key(|node| !is_linked(reader, switch, node));
     if nodes.is_empty() {
         let message = "the port gets no DHCP reply: name a group of nodes on its physical network";
         report(reader, message.to_owned());
@@ -43,7 +46,15 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     for node in &nodes {
         reader.put(domain.clone(), node.clone());
     }
+    if nodes.len() > 1 && !reader.is_empty(cell::LocalportsOf(switch)) {
+        reader.demand(cell::HolderGroup(uuid));
+    }
     Some(nodes.into())
+}
+
+/// Returns the UUID that numbers the OpenFlow group between an external port and a localport.
+pub(crate) fn group_of(external: Uuid, localport: Uuid) -> Uuid {
+    Uuid::new_v5(&external, localport.as_bytes())
 }
 
 /// Returns the places where the port's requests arrive. For each of its nodes on the physical

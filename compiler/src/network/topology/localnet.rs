@@ -84,6 +84,14 @@ pub(crate) fn plugged_nodes(reader: &mut Reader<'_>, switch: Uuid) -> Vec<NodeNa
     nodes
 }
 
+/// Returns whether `node` has connected a physical network of a switch, and has a link to it.
+pub(crate) fn is_linked(reader: &mut Reader<'_>, switch: Uuid, node: &NodeName) -> bool {
+    let ports = reader.members(cell::LocalnetsOf(switch)).into_iter();
+    let names = ports.filter_map(|it| Some(Arc::clone(&reader.read(cell::SwitchPort(it))?.name)));
+    let names = Vec::from_iter(names);
+    first_plugged(reader, node, &names).is_some() && !is_dead_on(reader, switch, node)
+}
+
 /// Returns whether `node` maps a physical network of a switch to a bridge without a link.
 pub(crate) fn is_dead_on(reader: &mut Reader<'_>, switch: Uuid, node: &NodeName) -> bool {
     let Some(dead) = reader.read(cell::DeadNetworks(node.clone())).cloned() else {

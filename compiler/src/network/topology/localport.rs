@@ -19,6 +19,7 @@ pub(crate) fn interfaces(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[Pla
     let port = reader.read(cell::SwitchPort(uuid)).cloned();
     let port = port.filter(|port| port.kind == PortKind::Localport)?;
     let domain = nodes_of_domain(reader, port.switch);
+    reader.put(cell::LocalportsOf(port.switch), uuid);
     let mut places = Vec::new();
     for node in reader.members(cell::PluggedNodes(Arc::clone(&port.name))) {
         let Some(place) = interface(reader, &port.name, &node) else {

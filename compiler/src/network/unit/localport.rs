@@ -4,7 +4,8 @@
 //! Its packets enter the switch as if they came from the tunnel. So they reach no other node and no
 //! physical network, whichever flow or group they meet. Packets from these do not reach it either.
 //! The exception is an *external* port, which stands for a machine on a physical network. The first
-//! node that serves that port and has an interface of the localport connects the two.
+//! live node that serves that port and has an interface of the localport connects the two. The
+//! other such nodes have the same flows, and a group drops their frames to the machine.
 //!
 //! Must not: let a router reach it. The reply to another node would be lost.
 
@@ -15,6 +16,7 @@ use weft_expr::{Action, Symbol, inport};
 use super::draft::{Draft, keys_of, physical_flow, port_flow, port_key};
 use super::{port_security, responder};
 use crate::cells::cell::{self, Reader};
+use crate::edge::holder::flow::choose_among;
 use crate::network::model::{Link, PortKind, SwitchPort};
 use crate::network::node::{NodeName, Ofport};
 use crate::network::topology::external;
@@ -71,7 +73,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
     let here = Scope::At(place.node);
     connect(draft, keys, place.ofport, &here);
     for machine in reader.members(cell::ExternalPortsOn(port.switch)) {
-        serve(reader, draft, (&port, keys, place.ofport), node, machine);
+        let own = ((uuid, &*port), keys, place.ofport);
+        serve(reader, draft, own, node, machine);
     }
     let datapath = Datapath::switch(port.switch);
     port_security::compile(draft, datapath, &port, &here);
@@ -84,19 +87,32 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
 fn serve(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
-    (port, (datapath, key), ofport): (&SwitchPort, (DatapathKey, PortKey), Ofport),
+    ((own, port), (datapath, key), ofport): ((Uuid, &SwitchPort), (DatapathKey, PortKey), Ofport),
     node: &NodeName,
     uuid: Uuid,
 ) -> Option<()> {
     let machine = reader.read(cell::SwitchPort(uuid)).cloned()?;
-    let mut servers = external::servers(reader, uuid, &machine).into_iter();
-    let first = servers.find(|(_, it)| interface(reader, &port.name, &it.node).is_some());
-    let (_, plug) = first.filter(|(_, it)| it.node == *node)?;
+    let servers = external::servers(reader, uuid, &machine).into_iter();
+    let mut servers = Vec::from_iter(servers.map(|(_, plug)| plug));
+    servers.retain(|it| interface(reader, &port.name, &it.node).is_some());
+    let plug = servers.iter().find(|it| it.node == *node)?;
     let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
-    let (localnet, here) = (
-        port_key(reader, port.switch, localnet)?,
-        Scope::At(plug.node),
-    );
+    let localnet = port_key(reader, port.switch, localnet)?;
+    let here = Scope::At(node.clone());
+    if servers.first() != Some(plug) {
+        let candidates = Vec::from_iter(servers.iter().map(|it| it.node.clone()));
+        let group = (external::group_of(uuid, own), &candidates[..]);
+        let group = OfAction::Group(choose_among(reader, draft, group, &here)?.get());
+        let to_machine = |from| machine.addresses.iter().map(move |to| (from, to));
+        for ((from, _), (to, _)) in port.addresses.iter().flat_map(to_machine) {
+            let table = Stage::LsOutCheckPortSec.table();
+            let mut flow = port_flow(table, datapath, localnet, vec![group.clone()]);
+            flow.priority = priority::ONLY_FROM_HOLDER;
+            flow.matches = flow.matches.exact(Field::EthSrc, from.to_bits());
+            flow.matches = flow.matches.exact(Field::EthDst, to.to_bits());
+            draft.physical(&here, flow);
+        }
+    }
     for (mac, _) in &machine.addresses {
         for (from, to, ofport, field) in [
             (localnet, key, ofport, Field::EthSrc),
