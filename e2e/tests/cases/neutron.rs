@@ -85,6 +85,8 @@ async fn steps(lab: &mut Lab, neutron: &Neutron, of_n1: &TlsFiles) -> Result<()>
 
     security::groups(lab, neutron, &a).await?;
     security::address_pairs(neutron, &a, &b).await?;
+    let pair = security::vrrp(lab, neutron, &a.pod, &b).await;
+    pair.context("VRRP")?;
     switching::names(neutron, &a, &b).await.context("DNS")?;
     switching::virtual_port(lab, neutron).await?;
     qos::policy(lab, neutron, &a, &b).await.context("QoS")?;

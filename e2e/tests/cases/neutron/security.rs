@@ -2,10 +2,12 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
-use weft_fabric::{probe::ask, responder::Transport};
+use weft_cni::link::Mac;
+use weft_fabric::{pod::Pod, probe::ask, responder::Transport};
 
 use super::{machine::Machine, server::Neutron};
-use crate::cases::lab::Lab;
+use crate::cases::lab::{Lab, Watch, token};
+use crate::cases::packet::{ARP, arp, ethernet};
 
 /// `client` is in the default group.
 pub(super) async fn groups(lab: &Lab, neutron: &Neutron, client: &Machine) -> Result<()> {
@@ -47,4 +49,24 @@ pub(super) async fn address_pairs(neutron: &Neutron, client: &Machine, of: &Mach
     let pairs = json!({"allowed_address_pairs": [{"ip_address": further}]});
     neutron.update("ports", &of.port, pairs).await?;
     client.reaches(further, 80, of.pod.name()).await
+}
+
+/// Gives a machine the pair of a VRRP router. Its ARP replies name the virtual MAC, in frames from
+/// its own.
+pub(super) async fn vrrp(lab: &Lab, neutron: &Neutron, client: &Pod, of: &Machine) -> Result<()> {
+    let pair = json!({"ip_address": "10.83.0.251", "mac_address": "00:00:5e:00:01:05"});
+    let pairs = json!({"allowed_address_pairs": [pair]});
+    neutron.update("ports", &of.port, pairs).await?;
+    lab.flows_are_as_computed().await?;
+    let (own, other) = (of.pod.attached().mac, client.attached().mac);
+    for (number, expected) in [(5, true), (6, false)] {
+        let (mac, address) = (Mac([0, 0, 0x5e, 0, 1, number]), [10, 83, 0, 251]);
+        let (watch, token) = (Watch::pods(&[client])?, token());
+        let reply = arp(2, mac, address.into(), other, [10, 83, 0, 252].into());
+        let frame = ethernet(own, other, ARP, &[&reply[..], &token].concat());
+        of.pod.tap()?.send(&frame).await?;
+        let arrived = watch.count_received(&[(&of.pod, client)], &token).await?;
+        ensure!((arrived == [1]) == expected, "{mac}: {arrived:?}");
+    }
+    Ok(())
 }
