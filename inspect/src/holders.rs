@@ -148,7 +148,7 @@ impl Holders {
     }
 
     /// Returns the next hops of routed and egress addresses. If no candidate reports, the fault may
-    /// be the controller's own, so the address keeps a route.
+    /// be the controller's own. So the address keeps a route, unless other nodes see it dead too.
     pub(crate) fn next_hops(&self, is_connected: impl Fn(&NodeName) -> bool) -> NextHops {
         let mut all = NextHops::new();
         let groups = self.groups.values();
@@ -161,7 +161,9 @@ impl Holders {
             let mut nodes = self.holders(group, reports);
             let is_assumed = nodes.is_empty();
             if is_assumed {
-                nodes.extend(&group.candidates);
+                let is_routed = group.duty == Duty::Route;
+                let may_live = |it: &&NodeName| !is_routed || !self.is_dead(it, &is_connected);
+                nodes.extend(group.candidates.iter().filter(may_live));
             }
             // Only the holder has the connections of an egress address.
             if group.duty == Duty::Egress {
@@ -179,6 +181,12 @@ impl Holders {
             }
         }
         all
+    }
+
+    /// Returns whether connected nodes watch a node, and none of them sees it alive.
+    fn is_dead(&self, node: &NodeName, is_connected: impl Fn(&NodeName) -> bool) -> bool {
+        let watchers = self.verdicts.iter().filter(|it| is_connected(it.0));
+        watchers.filter_map(|it| it.1.get(node)).max() == Some(&false)
     }
 
     /// Returns the holder of each router with a gateway port and of each external port, or its
@@ -268,7 +276,7 @@ fn sees_no_preferred(
 impl Held {
     /// Returns the name of the router that owns the address. `None` for any other owner.
     pub(crate) fn router(&self) -> Option<&str> {
-        self.owner.strip_prefix("router ")
+        self.owner.strip_prefix(HolderGroup::ROUTER)
     }
 
     pub(crate) fn state(&self) -> State {
@@ -429,6 +437,18 @@ mod tests {
             assert_eq!(String::from_iter(nodes), expected, "{case}");
             let is_right = |it: &Hops| it.is_assumed == views.is_empty();
             assert!(all.values().all(is_right), "{case}");
+        }
+    }
+
+    #[test]
+    fn an_only_candidate_loses_its_route_if_neither_the_controller_nor_its_witness_reaches_it() {
+        for (views, routes) in [(&["b"][..], 0), (&["ba"], 1), (&["a", "b"], 1), (&[], 1)] {
+            let mut holders = with_views(Duty::Route, views);
+            let group = holders.groups.get_mut(&Uuid::nil()).expect("a group");
+            Arc::make_mut(group).candidates.truncate(1);
+            let all = holders.next_hops(|it| has_view(views, it));
+            let nodes = all.values().flat_map(|it| &it.nodes);
+            assert_eq!(nodes.count(), routes, "{views:?}");
         }
     }
 

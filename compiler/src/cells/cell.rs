@@ -537,6 +537,8 @@ macro_rules! table {
 
     /// The addresses that the row of a group of nodes lists.
     computed ParsedHolderGroup(group: Uuid) -> Arc<holder::ParsedGroup> = holder::row::parse;
+    /// The node that watches the only candidate of a routed address.
+    computed Witness(candidate: NodeName) -> NodeName = holder::row::witness;
     /// Groups that claim an address.
     relation HolderClaims(address: IpAddr) -> Uuid;
     /// The addresses of a group or of a split router, and the nodes that can hold them. An external

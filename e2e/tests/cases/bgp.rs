@@ -85,6 +85,20 @@ pub(super) async fn frr_gets_only_nodes_with_an_endpoint_for_a_local_service() -
         let paths = router.paths(addresses(BALANCED)[0].into()).await?;
         ensure!(paths[0].communities == ["64512:7"], "{paths:?}");
 
+        // The only next hop dies, and its endpoint stays.
+        let only = lab.fabric.nodes()[2].clone();
+        lab.expect("switch disconnected; reconnecting");
+        // At its start, the switch logs an expected warning for each of its many patch ports.
+        lab.expect("|dpif|WARN|Dropped");
+        set_silent(&lab.fabric, "n3", true)?;
+        only.kill_vswitchd().await?;
+        leads_to(router, BALANCED, &[]).await?;
+        only.start_vswitchd().await?;
+        lab.fabric.restore_underlay(&only).await?;
+        set_silent(&lab.fabric, "n3", false)?;
+        leads_to(router, BALANCED, &[3]).await?;
+        await_watches(&lab.fabric).await?;
+
         lab.expect("BGP session is down");
         lab.write("peer", Some(&PEER.replace("peerASN: 64513", "peerASN: 1")))?;
         let down = ["BGPPeer core (172.30.0.210) has no session", "64513"];

@@ -65,6 +65,13 @@ pub struct HolderGroup {
     pub needs_route: bool,
 }
 
+impl HolderGroup {
+    /// Start of the `owner` of a router's addresses, before its name.
+    ///
+    /// Must not: change, because replicas of two versions exchange owners.
+    pub const ROUTER: &str = "router ";
+}
+
 /// How nodes watch a gateway. It is the same on all of them, so that they can share flows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Watch {

@@ -130,6 +130,11 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
         reader.demand(cell::Gateway(node.clone()));
         reader.demand(cell::HolderUse(group, node.clone()));
     }
+    if let (Duty::Route, [only]) = (duty, &candidates[..])
+        && let Some(witness) = reader.read(cell::Witness(only.clone())).cloned()
+    {
+        reader.demand(cell::HolderUse(group, witness));
+    }
     Some(Arc::new(HolderGroup {
         owner: owner(&row),
         needs_route: duty == Duty::Route || !addresses.iter().all(|it| is_on_a_subnet(reader, *it)),
@@ -137,6 +142,13 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
         addresses,
         candidates,
     }))
+}
+
+/// Returns the node after a candidate, in the order of their names. Without its watch, nothing
+/// would tell a dead candidate from one that only the controller cannot reach.
+pub(crate) fn witness(reader: &mut Reader<'_>, candidate: NodeName) -> Option<NodeName> {
+    let others = reader.each(cell::Nodes).filter(|it| **it != candidate);
+    others.min_by_key(|it| **it < candidate).cloned()
 }
 
 /// Returns the group of a router that has candidates (`edge/gateway_port.rs`).
@@ -158,7 +170,7 @@ fn of_router(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<HolderGroup>> 
         addresses.extend(networks.unwrap_or_default().iter().map(|it| it.addr()));
     }
     Some(Arc::new(HolderGroup {
-        owner: format!("router {}", reader.read(cell::DatapathName(router))?),
+        owner: HolderGroup::ROUTER.to_owned() + reader.read(cell::DatapathName(router))?,
         duty: Duty::Gateway,
         needs_route: false,
         addresses,
