@@ -230,6 +230,10 @@ pub struct Coverage {
     /// Number of nodes with counts that may be a minute old, because they were not read for this
     /// answer.
     pub unread_nodes: usize,
+    /// The workloads of the selected namespace with a pod that is older than the record:
+    /// `shop/web`. No line has the connections that it has opened before, and kept open.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub older: BTreeSet<String>,
 }
 
 impl Connections {
@@ -244,6 +248,7 @@ impl Connections {
         own.displaced = own.displaced.saturating_add(other.displaced);
         own.omitted = own.omitted.saturating_add(other.omitted);
         own.folded = own.folded.saturating_add(other.folded);
+        own.older.extend(other.older);
         own.absent_nodes.extend(other.absent_nodes);
         own.unread_nodes = own.unread_nodes.saturating_add(other.unread_nodes);
     }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use weft_inspect::Answer;
-use weft_inspect::internal::connections::Connections;
+use weft_inspect::internal::connections::{Connections, Coverage};
 use weft_inspect::internal::{Report, count, duration, list};
 
 use crate::addresses::Ranges;
@@ -110,8 +110,8 @@ impl<'a> Preview<'a> {
         }
         let omissions = (recorded.unmatched, !doubts.of_all.is_empty());
         add_recorded(&mut report, &mut facts, record, broken, omissions);
-        if matches!(record, Record::Read(_)) {
-            add_unrecorded(&mut report, self.cluster, &ends);
+        if let Record::Read(record) = record {
+            add_unrecorded(&mut report, self.cluster, &ends, &record.coverage);
         }
         let names = Names::new(&ends);
         for (opens, is_guarded) in [(false, guard.closing), (true, guard.opening)] {
@@ -183,12 +183,21 @@ fn add_doubts(report: &mut Report, doubts: &Doubts, guard: Guard) {
     }
 }
 
-/// Warns if a changed workload has ports whose connections the record may lack.
-fn add_unrecorded(report: &mut Report, cluster: &Cluster, ends: &Ends) {
+/// Warns if a changed workload is older than the record, or has ports that the record may lack.
+fn add_unrecorded(report: &mut Report, cluster: &Cluster, ends: &Ends, coverage: &Coverage) {
     let changed = ends.all.iter().filter_map(|end| match end.kind {
         Kind::Pods(class, _) if end.is_changed => Some(&ends.classes[class].workload),
         _ => None,
     });
+    let names = changed
+        .clone()
+        .map(|id| format!("{}/{}", id.namespace, id.name));
+    let older = BTreeSet::from_iter(names.filter(|it| coverage.older.contains(it)));
+    if !older.is_empty() {
+        let summary = format!("The record may lack old connections of {}.", list(older));
+        let remedy = "Their pods ran before it began. Restart them, and preview again.";
+        report.warning(&summary, &[remedy]);
+    }
     let ports = changed.flat_map(|id| {
         let ports = cluster.groups.get(id).map(Group::unrecorded_ports);
         ports
@@ -227,7 +236,9 @@ fn add_recorded(
         ));
     }
     let mut notes = Vec::from_iter(notes.iter().map(String::as_str));
-    let is_incomplete = coverage.omitted > 0 || !coverage.absent_nodes.is_empty();
+    // A switch does not report which packets it has missed, so any workload may be one end.
+    let lacks = [coverage.omitted, coverage.missed, coverage.displaced];
+    let is_incomplete = lacks != [0; 3] || !coverage.absent_nodes.is_empty();
     if breaks.is_empty() && may_break.is_empty() {
         return match has_doubts || is_incomplete || coverage.since_ms.is_none() {
             true => report.unknown(unknown, &notes),

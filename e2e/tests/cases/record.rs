@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::net::{TcpSocket, UdpSocket};
 use tokio::process::Command;
 use weft_fabric::pod::Pod;
@@ -47,7 +47,10 @@ pub(super) async fn the_record_equals_what_was_sent_across_a_restart_and_a_reuse
         ensure!(heir.addresses() == addresses, "{:?}", heir.addresses());
         settle(lab).await?;
         talk([heir, &desk, &db], &mut sent).await?;
-        await_lines(&sent).await
+        await_lines(&sent).await?;
+        let older = &answer().await?["coverage"]["older"];
+        ensure!(*older == json!(["shop/db", "shop/desk"]), "{older}");
+        Ok(())
     })
     .await
 }
@@ -133,12 +136,16 @@ async fn talk([web, desk, db]: [&Pod; 3], sent: &mut Lines) -> Result<()> {
     Ok(())
 }
 
-/// Returns the lines of `weft connections --pods`. `*` stands for what a line lacks.
-async fn lines() -> Result<Lines> {
+/// Returns the JSON of `weft connections --pods`.
+async fn answer() -> Result<Value> {
     let command = weft(&["connections", "--pods", "--json"]);
     let output = Command::from(command).output().await?;
-    let answer: Value =
-        serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))?;
+    serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))
+}
+
+/// Returns its lines. `*` stands for what a line lacks.
+async fn lines() -> Result<Lines> {
+    let answer = answer().await?;
     let word = |value: &Value| match value {
         Value::Null => "*".to_owned(),
         Value::String(text) => text.clone(),

@@ -38,6 +38,10 @@ impl Record {
             all.connections = by_namespace(&lines);
             return all;
         }
+        let older = self.since_ms.map(|it| self.peers.running_since(it));
+        let is_selected = |it: &&End| (selection.namespace.iter()).all(|own| *own == it.namespace);
+        let older = BTreeSet::from_iter(older.into_iter().flatten().filter(is_selected));
+        all.coverage.older = older.iter().map(ToString::to_string).collect();
         let limit = selection.limit.unwrap_or(LINES).min(LINES);
         lines.sort_unstable_by_key(|(key, line)| Reverse((key.verdict, line.last_ms)));
         for (key, line) in lines {

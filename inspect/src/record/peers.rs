@@ -50,6 +50,8 @@ pub(super) struct Peers {
     by_address: BTreeMap<(IpAddr, u64, Uuid), Arc<Peer>>,
     /// Names of ports, with those that linger.
     by_ofport: FxHashMap<(NodeName, Ofport), Arc<str>>,
+    /// The time since which each port has an interface, by its name.
+    bound_ms: FxHashMap<Arc<str>, u64>,
     /// The workloads that have ports with an identity, and the number of these ports.
     by_identity: FxHashMap<u64, FxHashMap<Arc<End>, usize>>,
     groups: FxHashMap<Arc<End>, Group>,
@@ -95,6 +97,10 @@ impl Peers {
         match input {
             Update::Binding(port, _) if self.by_name.get(port).is_some_and(|it| it.is_nested) => {}
             Update::Binding(port, new) => {
+                match new {
+                    Some(_) => _ = self.bound_ms.entry(Arc::clone(port)).or_insert(now_ms),
+                    None => drop(self.bound_ms.remove(port)),
+                }
                 let old = before.bindings.get(port);
                 let left = old.map(|it| (now_ms, Left::Interface(it.node.clone(), it.ofport)));
                 self.lingering.extend(left);
@@ -273,6 +279,13 @@ impl Peers {
     /// The workloads and ports that are present.
     pub(super) fn groups(&self) -> impl Iterator<Item = &End> {
         self.groups.keys().map(AsRef::as_ref)
+    }
+
+    /// The workloads with a pod that has had its interface since this time, or longer.
+    pub(super) fn running_since(&self, time_ms: u64) -> impl Iterator<Item = &End> {
+        let ports = self.bound_ms.iter().filter(move |it| *it.1 <= time_ms);
+        let groups = ports.filter_map(|(port, _)| Some(&*self.by_name.get(port)?.group));
+        groups.filter(|it| it.kind == EndKind::Workload)
     }
 
     pub(super) fn resolved(&mut self, port: (&NodeName, Ofport), name: &str, addresses: &[IpAddr]) {

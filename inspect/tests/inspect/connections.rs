@@ -491,8 +491,8 @@ fn hostile_names_stay_text_and_the_json_can_be_read_back() {
             3,
         ),
         (news.text(), 3, 3),
-        (news.json(), 3, 4),
-        (json, 1, 4),
+        (news.json(), 3, 5),
+        (json, 1, 5),
         (denials(&network).join("\n"), 2, 1),
     ] {
         assert_eq!(

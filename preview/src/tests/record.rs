@@ -141,7 +141,9 @@ fn a_deleted_service_or_receiver_breaks_its_clients_and_a_deleted_sender_nothing
 fn a_record_that_is_missing_or_incomplete_is_no_good_news() {
     let mut incomplete = record(&[]);
     incomplete.coverage.absent_nodes.insert("n1".to_owned());
-    let records = [Connections::default(), incomplete].map(Record::Read);
+    let (mut missed, mut displaced) = (record(&[]), record(&[]));
+    (missed.coverage.missed, displaced.coverage.displaced) = (1, 1);
+    let records = [Connections::default(), incomplete, missed, displaced].map(Record::Read);
     for record in records
         .into_iter()
         .chain([Record::Unreadable("no reply".to_owned())])
@@ -149,6 +151,17 @@ fn a_record_that_is_missing_or_incomplete_is_no_good_news() {
         let answer = Preview::new(&shop(""), apply(DB)).answer(&record, Guard::default(), &[]);
         assert_eq!(answer.exit as u8, 3, "{record:?}");
     }
+}
+
+#[test]
+fn only_a_changed_workload_that_is_older_than_the_record_gets_a_warning() {
+    let mut record = record(&[]);
+    record.coverage.older = ["shop/db", "office/desk"].map(str::to_owned).into();
+    let record = Record::Read(record);
+    let answer = Preview::new(&shop(""), apply(DB)).answer(&record, Guard::default(), &[]);
+    let text = answer.text(weft_inspect::document::Layout::default());
+    let warning = "! The record may lack old connections of shop/db.";
+    assert!(text.contains(warning), "{text}");
 }
 
 #[test]
