@@ -28,6 +28,7 @@ use crate::nodes::{ControllerTarget, NodeSpec, Nodes};
 use crate::northbound::Northbound;
 use crate::ports::{ClaimChanges, Terms};
 use crate::session::ledger::{ByKey, Keyed, Ledger};
+use crate::session::{self, Session};
 
 /// An event that changes the cluster's state.
 #[derive(Debug)]
@@ -170,6 +171,13 @@ impl Chassis {
             .into_iter()
             .map(|it| self.with_all_claims(it))
             .collect()
+    }
+}
+
+impl Session {
+    /// Handles an event, and returns the actions to execute.
+    pub fn handle(&mut self, event: session::Event, now: Instant) -> Vec<session::Effect> {
+        self.step(event, now).effects
     }
 }
 

@@ -240,6 +240,19 @@ enum Phase {
     Closed,
 }
 
+/// All results of one event.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    /// The actions to execute.
+    pub(crate) effects: Vec<Effect>,
+    /// New counts of connections. The flag is false while a requested reading is still to come.
+    pub(crate) tally: Option<(Tally, bool)>,
+    /// The DNS answers that pods with domain names have received since the previous tally.
+    pub(crate) resolved: Vec<Resolved>,
+    /// The virtual ports that were announced, each with its parent.
+    pub(crate) virtual_parents: Vec<(uuid::Uuid, uuid::Uuid)>,
+}
+
 impl Session {
     /// Creates a session that is not connected. Only the controller with the latest `term` can
     /// write to the switch. `None`: any controller can.
@@ -275,11 +288,9 @@ impl Session {
         }
     }
 
-    /// Handles an event, and returns the actions to execute.
-    pub fn handle(&mut self, event: Event, now: Instant) -> Vec<Effect> {
+    /// Handles an event.
+    pub(crate) fn step(&mut self, event: Event, now: Instant) -> Outcome {
         let mut effects = Vec::new();
-        // A caller that takes no counts of connections must not make them pile up.
-        self.record.tally = None;
         match event {
             Event::Connected => self.connected(now, &mut effects),
             Event::Disconnected => {
@@ -304,14 +315,14 @@ impl Session {
         self.proceed(now, effects)
     }
 
-    /// Like [`Session::handle`] with a received message, if it lists flows or groups for a read.
+    /// Like [`Session::step`] with a received message, if it lists flows or groups for a read.
     /// Decodes only the entries that are not `known`. `None` if it is another message.
     pub(crate) fn handle_listing(
         &mut self,
         (xid, message): (u32, &[u8]),
         known: &KnownEntries,
         now: Instant,
-    ) -> Option<Vec<Effect>> {
+    ) -> Option<Outcome> {
         let Phase::Reading(reading) = &mut self.phase else {
             return None;
         };
@@ -325,7 +336,7 @@ impl Session {
     }
 
     /// Adds the actions that are due after any event.
-    fn proceed(&mut self, now: Instant, mut effects: Vec<Effect>) -> Vec<Effect> {
+    fn proceed(&mut self, now: Instant, mut effects: Vec<Effect>) -> Outcome {
         self.keep_alive(now, &mut effects);
         self.advance(now, &mut effects);
         if self.is_up() {
@@ -339,23 +350,17 @@ impl Session {
         self.packets.run(now, &mut effects);
         let stale = self.packets.standby.flushes.drain(..);
         self.connections.disinherit(stale, now);
-        effects
-    }
-
-    /// Returns the new counts of connections from the last event, if any. The flag is false while a
-    /// requested reading is still to come.
-    pub(crate) fn take_tally(&mut self) -> Option<(Tally, bool)> {
-        Some((self.record.tally.take()?, !self.record.is_requested()))
-    }
-
-    /// Returns the DNS answers that pods with domain names have received since the last call.
-    pub(crate) fn take_resolved(&mut self) -> Vec<Resolved> {
-        self.packets.domain_names.take_resolved()
-    }
-
-    /// Returns the virtual ports that were announced since the last call, each with its parent.
-    pub(crate) fn take_virtual_parents(&mut self) -> Vec<(uuid::Uuid, uuid::Uuid)> {
-        std::mem::take(&mut self.packets.virtual_parents.heard)
+        let tally = self.record.tally.take();
+        Outcome {
+            effects,
+            // Only counts use the names, so a flood of answers causes no reports of its own.
+            resolved: match tally {
+                Some(_) => self.packets.domain_names.take_resolved(),
+                None => Vec::new(),
+            },
+            tally: tally.map(|it| (it, !self.record.is_requested())),
+            virtual_parents: std::mem::take(&mut self.packets.virtual_parents.heard),
+        }
     }
 
     /// Returns the time for the next [`Event::Tick`], if one is needed.

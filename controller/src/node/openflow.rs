@@ -33,7 +33,7 @@ use crate::nodes::NodeSpec;
 use crate::record::Readers;
 use crate::recording::{self, Track};
 use crate::session::ledger::Counts;
-use crate::session::{Effect, Event, Note, Outgoing, Session, Totals};
+use crate::session::{Effect, Event, Note, Outcome, Outgoing, Session, Totals};
 use crate::taps::{Orders, Taps};
 
 /// See the [module](self).
@@ -403,12 +403,12 @@ impl Task {
         let recorded = is_recorded
             .then(|| recording::session_event(&event, message, &mut self.recorded_layers));
         let was_current = self.is_current();
-        let effects = self.session.handle(event, now);
+        let outcome = self.session.step(event, now);
         if let (Some(track), Some(recorded)) = (&self.track, recorded) {
-            let effects = effects.iter().map(recording::session_effect).collect();
-            track.write(now, recorded, effects).await;
+            let effects = outcome.effects.iter().map(recording::session_effect);
+            track.write(now, recorded, effects.collect()).await;
         }
-        self.execute(effects, was_current, queue).await
+        self.execute(outcome, was_current, queue).await
     }
 
     /// Handles a message that lists flows or groups. `None` if it has to be decoded instead.
@@ -423,8 +423,8 @@ impl Task {
             return None;
         }
         let (was_current, known) = (self.is_current(), &self.shared.known);
-        let effects = (self.session).handle_listing((xid, message), known, self.clock.now())?;
-        Some(self.execute(effects, was_current, queue).await)
+        let outcome = (self.session).handle_listing((xid, message), known, self.clock.now())?;
+        Some(self.execute(outcome, was_current, queue).await)
     }
 
     /// Returns whether the switch has acknowledged everything. Otherwise differences between the
@@ -436,17 +436,17 @@ impl Task {
     /// Executes the effects of an event. `was_current` is [`Task::is_current`] before that event.
     async fn execute(
         &mut self,
-        effects: Vec<Effect>,
+        outcome: Outcome,
         was_current: bool,
         queue: &mut VecDeque<Outgoing>,
     ) -> Verdict {
-        if was_current && let Some(flows @ 1..) = self.changed_by_others(&effects) {
+        if was_current && let Some(flows @ 1..) = self.changed_by_others(&outcome.effects) {
             self.reporter.report(Report::Repaired(flows)).await;
         }
         let mut verdict = Verdict::Continue;
         let (mut refused, mut acknowledged, mut endpoints) = (None, None, Vec::new());
         let mut host = None;
-        for effect in effects {
+        for effect in outcome.effects {
             match effect {
                 Effect::Send(bytes) => queue.push_back(bytes.into()),
                 Effect::SendAll(messages) => queue.push_back(messages),
@@ -500,16 +500,15 @@ impl Task {
         if let Some(status) = host {
             self.reporter.report(Report::Host(status)).await;
         }
-        if let Some((tally, is_fresh)) = self.session.take_tally() {
-            // Only counts use the names, so a flood of answers causes no reports of its own.
-            let resolved = self.session.take_resolved();
+        if let Some((tally, is_fresh)) = outcome.tally {
+            let resolved = outcome.resolved;
             if !resolved.is_empty() {
                 self.reporter.report(Report::Resolved(resolved)).await;
             }
             let readers = Vec::from_iter(self.waiting.extract_if(.., |_| is_fresh));
             self.reporter.report(Report::Record(tally, readers)).await;
         }
-        let parents = self.session.take_virtual_parents();
+        let parents = outcome.virtual_parents;
         if !parents.is_empty() {
             self.reporter.report(Report::VirtualParents(parents)).await;
         }

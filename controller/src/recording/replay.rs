@@ -139,7 +139,9 @@ impl Player {
                 Ok(effects.iter().map(chassis_effect).collect())
             }
             Player::Openflow(session, layers) => {
-                let effects = session.handle(session_event(decode(event)?, layers)?, now);
+                let effects = session
+                    .step(session_event(decode(event)?, layers)?, now)
+                    .effects;
                 Ok(effects.iter().map(session_effect).collect())
             }
         }

@@ -377,7 +377,12 @@ fn a_port_that_keeps_finding_new_addresses_is_written_five_times_a_second() {
 fn the_record_gets_the_latest_names_of_each_port_once() {
     let mut peer = Peer::with_names();
     let taken = |peer: &mut Peer| {
-        let answers = peer.session.take_resolved().into_iter();
+        let answers = peer
+            .session
+            .packets
+            .domain_names
+            .take_resolved()
+            .into_iter();
         Vec::from_iter(answers.map(|it| (it.ofport.get(), it.name, it.addresses.len())))
     };
     peer.resolve(1, NAME, 30, 1..3);

@@ -91,7 +91,7 @@ impl Switch {
                 &mut self.peer.session,
             );
             match session.handle_listing((xid, &bytes), &self.known, self.peer.now) {
-                Some(effects) => self.execute(effects),
+                Some(Outcome { effects, .. }) => self.execute(effects),
                 None => self.event(Event::Received { xid, message }),
             }
         }
