@@ -5,6 +5,9 @@
 
 use std::{borrow::Cow, fmt, path::PathBuf};
 
+/// The words by which a message marks its subject as harmless. `weft demo` passes despite those.
+pub(crate) const IGNORED: &str = ", so it is ignored";
+
 /// A reference to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectRef {

@@ -52,6 +52,12 @@ pub mod internal {
     pub use crate::standalone::manifest::repository::read_manifests;
     pub use crate::standalone::run::run_from_files;
 
+    /// Returns whether a printed [`Diagnostic`](crate::Diagnostic) only reports an ignored input.
+    #[must_use]
+    pub fn is_ignored(line: &str) -> bool {
+        line.contains(crate::diagnostic::IGNORED)
+    }
+
     /// Like [`Index::new`](crate::index::Index::new), with features.
     ///
     /// # Errors

@@ -136,7 +136,7 @@ impl WeftRun {
     /// that it only ignores do not count.
     pub(super) async fn refusals(&self) -> Result<Vec<String>> {
         let mut problems = status::read(&self.status_socket).await?.0.problems;
-        problems.retain(|line| !line.contains(", so it is ignored"));
+        problems.retain(|line| !weft_northd::internal::is_ignored(line));
         Ok(problems)
     }
 

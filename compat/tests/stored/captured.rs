@@ -25,8 +25,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use weft_controller::chassis::{Chassis, Configuration, Effect, Event};
+use weft_inspect::document::Layout;
 use weft_inspect::internal::connections::Connections;
-use weft_inspect::snapshot;
+use weft_inspect::{Answer, Query, Snapshot, snapshot};
 use weft_northd::index::{self, NbRow, Object};
 use weft_operator::internal::{in_force, unknown_keys};
 use weft_operator::{Acknowledged, Candidate, Standing, Trust};
@@ -305,13 +306,7 @@ fn saved_connections_keep_every_field() {
 #[test]
 fn the_facts_of_a_bundle_keep_every_field() {
     fn check<T: DeserializeOwned + Serialize>(commit: &str, name: &str) {
-        let mut tar = Command::new("tar");
-        tar.arg("-xzOf").arg(path(commit, "weft-bundle.tar.gz"));
-        let output = tar
-            .arg(format!("weft-bundle/{name}.json"))
-            .output()
-            .expect("tar");
-        let facts = &parse(&String::from_utf8_lossy(&output.stdout))[name];
+        let facts = &parse(&in_bundle(commit, &format!("{name}.json")))[name];
         assert!(
             facts.get(NODE).or(facts.get(0)).is_some(),
             "{commit}: {facts}"
@@ -322,6 +317,27 @@ fn the_facts_of_a_bundle_keep_every_field() {
         check::<BTreeMap<String, snapshot::Node>>(commit, "nodes");
         check::<Vec<snapshot::Change>>(commit, "changes");
     }
+}
+
+#[test]
+fn the_facts_of_a_bundle_print_the_text_beside_them() {
+    let changes = Query::Changes(usize::MAX, String::new());
+    for (name, query) in [("nodes", Query::Nodes), ("changes", changes)] {
+        let [facts, text] =
+            ["json", "txt"].map(|it| in_bundle("7a71c02e", &format!("{name}.{it}")));
+        let stored: Snapshot = typed(&json!({"is_ready": true, name: parse(&facts)[name]}));
+        let now_ms = stored.changes.first().map_or(0, |it| it.at_ms);
+        let answer = Answer::new(&query, &stored, now_ms);
+        assert_eq!(answer.text(Layout::default()), text);
+    }
+}
+
+/// Returns a file of a commit's bundle.
+fn in_bundle(commit: &str, file: &str) -> String {
+    let mut tar = Command::new("tar");
+    tar.arg("-xzOf").arg(path(commit, "weft-bundle.tar.gz"));
+    let output = tar.arg(format!("weft-bundle/{file}")).output();
+    String::from_utf8_lossy(&output.expect("tar").stdout).into_owned()
 }
 
 /// Asserts that two values are equal, except for further keys in the objects of `new`.

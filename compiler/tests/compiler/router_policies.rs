@@ -80,7 +80,7 @@ fn the_highest_policy_allows_drops_or_reroutes_on_any_router() {
         assert_eq!(ttls, [63, 63]);
         let trace = outcome.trace.to_string();
         assert!(
-            trace.contains("rerouted to 10.3.0.17 or 10.3.0.9"),
+            trace.contains("rerouted to 10.3.0.17 or 10.3.0.9") && trace.contains("lr_in_policy: "),
             "{trace}"
         );
     }

@@ -96,11 +96,8 @@ async fn of_pods(
                 @if let Some(verdict) = answer.findings().first() {
                     a href=(url("/path", &[("from", &sender.port), ("to", &target)])) {
                         (mark(verdict.level))
-                        @match verdict.summary.split_once(": ") {
-                            _ if verdict.level == Level::Fine => "arrives",
-                            Some((end, cause)) => { (text(end)) ": " small { (text(cause)) } }
-                            None => (text(&verdict.summary)),
-                        }
+                        @if verdict.level == Level::Fine { "arrives" }
+                        @else { small { (text(&verdict.summary)) } }
                     }
                 }
             });

@@ -23,7 +23,7 @@ use weft_schema::internal::kinds::{CustomKind, Kind, Scope};
 use self::parse::parse;
 use self::workloads::Repository;
 use super::files::{self, Files, FilesError};
-use crate::diagnostic::{Diagnostic, ObjectRef};
+use crate::diagnostic::{Diagnostic, IGNORED, ObjectRef};
 use crate::index::{
     ADDRESSES, HEALTH_CHECKS, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, ROUTER,
     Resource, SUBNETS, is_label, is_subdomain, reference_of,
@@ -168,8 +168,7 @@ impl Manifests {
             for object in &parsed.ignored {
                 let kind = object.full_kind();
                 if collected.ignored_kinds.insert(kind.clone().into_owned()) {
-                    let message =
-                        format!("kind {kind} is not used in stand-alone mode, so it is ignored");
+                    let message = format!("kind {kind} is not used in stand-alone mode{IGNORED}");
                     collected.problem(file, object, "", message);
                 }
             }
@@ -245,7 +244,7 @@ impl Collected {
                     [only] => (*only).to_owned(),
                     [first @ .., last] => format!("{} and {last}", first.join(", ")),
                 };
-                let message = format!("is unknown, so it is ignored; a {kind} can have {known}");
+                let message = format!("is unknown{IGNORED}; a {kind} can have {known}");
                 let field = format!("{field}[{key}]");
                 self.problem(file, &manifest.reference(), &field, message);
             }

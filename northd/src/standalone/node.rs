@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::Sourced;
-use crate::diagnostic::Diagnostic;
+use crate::diagnostic::{Diagnostic, IGNORED};
 use crate::index::Resource;
 
 /// Removes Nodes that are not in the nodes file. Returns a Node for each entry of the file without
@@ -30,7 +30,7 @@ pub(super) fn settle(
         let is_known = nodes.contains(name);
         if !is_known {
             let message =
-                "is not in the nodes file, so it is ignored; add it there, or remove the manifest";
+                format!("is not in the nodes file{IGNORED}; add it there, or remove the manifest");
             problems.push(Diagnostic {
                 file: Some(object.file.to_path_buf()),
                 ..Diagnostic::new(object.value.reference(), "", message)

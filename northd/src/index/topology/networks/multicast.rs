@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Networks;
-use crate::diagnostic::Diagnostic;
+use crate::diagnostic::{Diagnostic, IGNORED};
 use crate::index::objects::annotations::MULTICAST;
 use crate::index::objects::id::NetworkId;
 use crate::index::topology::network_spec::NetworkSpec;
@@ -64,7 +64,7 @@ impl Networks {
             return None;
         };
         let value = self.multicast.get(name)?;
-        let message = || format!("\"{value}\" is neither true nor false, so it is ignored");
+        let message = || format!("\"{value}\" is neither true nor false{IGNORED}");
         (value != "true" && value != "false").then(|| network.problem(MULTICAST, message()))
     }
 }
