@@ -82,6 +82,7 @@ profiles:
     kubeProxy: "Set deployKubeProxy: false in network.operator.openshift.io/cluster."
     caveats:
       - The installer's security groups on AWS lack TCP 6640 and 6653, and SELinux forbids Open vSwitch these ports. Add both rules and the port labels before the installation, or it never ends.
+      - Once the namespace openshift-dns exists, copy the Role weft-dns and its RoleBinding there from kube-system. Otherwise weft cannot restart DNS pods that have no network.
   - name: eks
     title: EKS
     signs: {version: -eks-}

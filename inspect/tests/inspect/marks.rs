@@ -82,6 +82,7 @@ fn of_the_edge() -> Vec<(&'static str, &'static str, Value)> {
         ("BGP announces 1", "/fabric/sessions/0/problem", json!("no BFD")),
         ("BGP announces", "/fabric/sessions", json!([{"is_established": true}])),
         ("Encryption", "/fabric/encryption/is_plain", json!(true)),
+        ("Encryption", "/fabric/encryption/is_wanted", json!(false)),
         ("Encryption", "/fabric/encryption/waiting", json!(["n2"])),
     ]
 }
@@ -181,6 +182,30 @@ fn a_trace_confirms_only_what_holds() {
     balanced["trace"]["paths"] = json!([path, path]);
     let rows = rows.map(|(_, pointer, value)| ("Delivered on all 2", pointer, value));
     check_from(&balanced, &query, &rows);
+}
+
+#[test]
+fn a_trace_names_the_step_that_it_cannot_confirm() {
+    let trace = json!({"trace": {"packet": {"microflow": {"text": ""}}, "forms": []}});
+    let query = serde_json::from_value(trace).unwrap();
+    let [mut lossy, mut plain, mut hostless, mut unanswered] = [(); 4].map(|()| healthy());
+    let path = lossy["trace"]["paths"][0].clone();
+    lossy["trace"]["paths"] = json!([path, {"end": "Dropped."}]);
+    plain["trace"]["paths"][0]["hops"] = json!(["tunnel to n2"]);
+    plain["nodes"]["n2"]["faults"] = json!(["host: encryption: strongSwan does not run"]);
+    hostless["trace"]["paths"][0]["hosts"] = json!(["n2"]);
+    hostless["nodes"]["n2"]["host_trouble"] = json!("it answers no probe");
+    unanswered["trace"]["paths"][0]["socket"] = json!("10.0.0.9:80");
+    for (facts, start) in [
+        (lossy, "✗ Only 1 of 2 paths can be relied on"),
+        (plain, "? Not known: n2"),
+        (hostless, "? Not known: n2"),
+        (unanswered, "? Not known: directly to n2 has not answered"),
+    ] {
+        let snapshot = serde_json::from_value(facts).unwrap();
+        let text = Answer::new(&query, &snapshot, 1000).text(Layout::default());
+        assert!(text.starts_with(start), "{text}");
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ fn the_traps_of_a_platform_are_named_only_there() {
         ("talos", "nodeIP.validSubnets"),
         ("microk8s", "no-cert-reissue"),
         ("openshift", "security groups on AWS lack TCP 6640"),
+        ("openshift", "copy the Role weft-dns"),
     ] {
         check(|_| (), &format!("profile={profile}"), part, true);
         check(|_| (), "", part, false);
