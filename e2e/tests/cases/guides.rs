@@ -33,15 +33,30 @@ const PAGES: &[&str] = &[
 ];
 
 pub(super) async fn the_commands_of_the_guides_print_what_the_pages_show() -> Result<()> {
-    follow_pages(PAGES).await
+    ensure!(follow_pages(PAGES).await?, "no page starts the demo");
+    Ok(())
+}
+
+/// No switch listens at the address in the guide's nodes file.
+pub(super) async fn the_guides_to_encryption_and_neutron_work_with_new_certificates() -> Result<()>
+{
+    let pages = [
+        "guide/without-kubernetes.md",
+        "guide/encryption.md",
+        "guide/neutron.md",
+    ];
+    follow_pages(&pages).await.map(drop)
 }
 
 /// `WEFT_KERNEL` names a folder with the kernel of the guest. `make e2e-kernel` sets it.
 pub(super) async fn qemu_boots_the_guest_of_the_example_beside_a_pod() -> Result<()> {
-    follow_pages(&["../examples/machines/README.md"]).await
+    let has_demo = follow_pages(&["../examples/machines/README.md"]).await?;
+    ensure!(has_demo, "the page does not start the demo");
+    Ok(())
 }
 
-async fn follow_pages(pages: &[&'static str]) -> Result<()> {
+/// Returns whether a page has started the demo.
+async fn follow_pages(pages: &[&'static str]) -> Result<bool> {
     enable_loopback().await?;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let folder = tempfile::tempdir()?;
@@ -75,8 +90,7 @@ async fn follow_pages(pages: &[&'static str]) -> Result<()> {
             }
         }
     }
-    ensure!(demo.is_some(), "no page starts the demo");
-    Ok(())
+    Ok(demo.is_some())
 }
 
 /// The reader's shell, with the variables that the guides ask for.

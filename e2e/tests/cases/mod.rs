@@ -188,6 +188,7 @@ cases! {
     demo::the_quickstart_demo_succeeds_and_prints_one_json_object,
     demo::a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_its_files,
     guides::the_commands_of_the_guides_print_what_the_pages_show,
+    guides::the_guides_to_encryption_and_neutron_work_with_new_certificates,
     guides::qemu_boots_the_guest_of_the_example_beside_a_pod.heavy("guest").more_seconds(450),
     bad_input::bad_manifests_are_reported_with_file_and_field_and_affect_no_other_pod,
     bad_input::a_second_demo_is_refused_while_the_first_continues,

@@ -6,17 +6,17 @@ use std::net::Ipv4Addr;
 use anyhow::{Result, ensure};
 
 use super::faults::configure;
+use super::page::Page;
 use super::pools::await_set_up;
 use super::shop::{self, Place};
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, Version, eventually};
 
 pub(crate) fn with_encryption_no_byte_of_a_pod_is_on_the_wire(cluster: &Cluster) -> Result<()> {
     let (from, to) = shop::ends(cluster)?;
     let has_pattern = |text: &str| text.contains("wwwwwwwwwwwwwwww");
     await_wire(cluster, to, &from.pod_address, has_pattern)?;
     let daemon = format!("-f {}", cluster.manifests("weft-encryption.yaml"));
-    cluster.kubectl(&format!("apply {daemon}"))?;
-    configure(cluster, "encryption", "ipsec")?;
+    Page::open(Version::Current, "encryption")?.follow(cluster, "weft-encryption.yaml")?;
     await_status(cluster, |it| it.contains("all tunnels are encrypted"))?;
     let wire = capture(cluster, to, &from.pod_address)?;
     ensure!(wire.contains("ESP(") && !has_pattern(&wire), "{wire}");
