@@ -19,7 +19,7 @@ use crate::output::physical::set_flag;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, priority, register, table};
 
-/// The stages that pass a packet on if no other flow matches, and share no further flow.
+/// The stages that pass a packet on if no other flow matches.
 const PASSING: &[Stage] = &[
     Stage::LsInQos,
     Stage::LsInDhcpOptions,
