@@ -99,3 +99,6 @@ pub(crate) fn to_tunnel_address(matches: Match, address: IpAddr) -> Match {
     let [_, destination] = tunnel_fields(address);
     matches.exact(destination, address_bits(address))
 }
+
+/// The bit of a MAC that multicast addresses have.
+pub(crate) const MULTICAST: u64 = 1 << 40;

@@ -234,14 +234,28 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
         // n3 lacks the network.
         lab.nbctl("lrp-set-gateway-chassis gw-outer n3 30").await?;
-        answers(
-            "status",
-            0,
-            &["while n3 has the router", "(router gw) on n1"],
-        )
-        .await?;
+        answers("status", 0, &["if n3 has the router", "(router gw) on n1"]).await?;
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
-        lab.nbctl("lrp-del-gateway-chassis gw-outer n3").await?;
+        // It gets an inside network, which the others lack.
+        let mappings = "external_ids:ovn-bridge-mappings=inside:br-in";
+        let datapath = nodes[2]
+            .vsctl(&["get", "Bridge", "br-int", "datapath_type"])
+            .await?;
+        let add = format!(
+            "add-br br-in -- set Bridge br-in datapath_type={} -- set Open_vSwitch . {mappings}",
+            datapath.trim()
+        );
+        nodes[2].vsctl(&Vec::from_iter(add.split(' '))).await?;
+        nodes[2].run("ip", &["link", "set", "br-in", "up"]).await?;
+        let inside = "lsp-add other in\nlsp-set-type in localnet\nlsp-set-addresses in unknown
+            lsp-set-options in network_name=inside";
+        lab.nbctl(inside).await?;
+        let plugged = ["wait-until", "Interface", "patch-br-int-to-in", "ofport>0"];
+        nodes[2].vsctl(&plugged).await?;
+        answers("status", 0, &["if n1 has the router", "(router gw) on n1"]).await?;
+        is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
+        lab.nbctl("lsp-del in\nlrp-del-gateway-chassis gw-outer n3")
+            .await?;
         lab.audit().await?;
 
         lab.nbctl("lr-route-add gw 0.0.0.0/0 10.81.0.50\nlr-nat-add gw dnat 10.81.0.13 10.77.0.5")
@@ -487,7 +501,7 @@ pub(super) async fn set_dead(lab: &Lab, name: &str, is_dead: bool) -> Result<()>
     set_silent(&lab.fabric, name, is_dead)
 }
 
-async fn all_watches_are_up(lab: &Lab) -> Result<()> {
+pub(super) async fn all_watches_are_up(lab: &Lab) -> Result<()> {
     for (node, others) in lab.fabric.nodes().iter().zip([1, 1, 2]) {
         await_alive(node, others).await?;
     }

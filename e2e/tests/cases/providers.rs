@@ -13,11 +13,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use weft_cni::netns::Netns;
 use weft_fabric::fabric::SEGMENT_INTERFACE;
-use weft_fabric::internal::await_alive;
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
-use super::gateways::{ips, set_dead};
+use super::gateways::{all_watches_are_up, ips, set_dead};
 use super::inspect::{answer_with, answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh};
 use super::localnet::{Segment, nothing_is_connected};
@@ -216,18 +215,19 @@ pub(super) async fn only_the_machine_of_an_external_port_reaches_a_localport() -
         .await?;
         southbound::shows("id-1 cr-gw-outer, n2 hand_b, n2 metal, n3 hand_a").await?;
         // Until its new watch is up, the standby answers too.
-        await_alive(&nodes[0], 1).await?;
+        all_watches_are_up(lab).await?;
         settle(lab).await?;
         let answerer = async |to: IpAddr| ask(nodes[2].netns(), Over::Udp, (to, PORT).into()).await;
         for to in server {
             let (name, _) = eventually(async || answerer(to).await.context(to)).await?;
             ensure!(name == "n2", "{name} has answered");
         }
+        // The machine never asks again, so only announcements can move the MAC.
+        let pin = format!("ip neighbour replace 10.81.0.9 lladdr {mac} dev host0 nud permanent");
+        sh(nodes[2].netns(), &pin)?;
         let is_served_by = async |node: &str, bound: &str| {
             southbound::shows(&format!("id-1 cr-gw-outer, {bound}, n3 hand_a")).await?;
-            // The physical network finds the localport's new place from its reply to this request.
             eventually(async || {
-                sh(nodes[2].netns(), "ip neighbour flush to 10.81.0.9")?;
                 let (name, _) = answerer(server[0]).await.context("no answer")?;
                 ensure!(name == node, "{name} has answered, not {node}");
                 Ok(())

@@ -134,7 +134,7 @@ impl Directory {
                     name: port.name.clone(),
                     column: "networks",
                     message: format!(
-                        "its physical network does not reach the port while {node} has the router; add the network to {} of that node",
+                        "its physical network does not reach the port if {node} has the router; add the network to {} of that node",
                         keys::OVN_BRIDGE_MAPPINGS
                     ),
                 })

@@ -75,25 +75,30 @@ pub(crate) fn candidates(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Ca
 }
 
 /// Moves the nodes that lack physical networks of a router, or their links, behind the others.
-/// Their tunnels work, so no watch would fail.
+/// Their tunnels work, so no watch would fail. The networks of gateway ports count first.
 fn prefer_linked(reader: &mut Reader<'_>, router: Uuid, nodes: &mut [NodeName]) {
     if nodes.len() > 1 {
         let switches = physical_switches(reader, router);
         nodes.sort_by_cached_key(|node| {
-            let lost = switches.iter().filter(|it| !is_linked(reader, **it, node));
-            lost.count()
+            let lost = switches.iter().filter(|it| !is_linked(reader, *it.0, node));
+            let (outside, inside): (Vec<_>, Vec<_>) = lost.partition(|it| *it.1);
+            (outside.len(), inside.len())
         });
     }
 }
 
-/// Returns the switches of a router that have a physical network.
-fn physical_switches(reader: &mut Reader<'_>, router: Uuid) -> BTreeSet<Uuid> {
-    let ports = reader.members(cell::PhysicalPorts(router)).into_iter();
-    let switches = ports.filter_map(|port| match reader.read(cell::RouterPort(port))?.link {
-        Link::Switch { switch, .. } => Some(switch),
-        _ => None,
-    });
-    switches.collect()
+/// Returns the switches of a router that have a physical network, each with true if a gateway port
+/// joins it.
+fn physical_switches(reader: &mut Reader<'_>, router: Uuid) -> BTreeMap<Uuid, bool> {
+    let mut switches = BTreeMap::new();
+    for port in reader.members(cell::PhysicalPorts(router)) {
+        if let Some(port) = reader.read(cell::RouterPort(port))
+            && let Link::Switch { switch, .. } = port.link
+        {
+            *switches.entry(switch).or_default() |= port.is_gateway;
+        }
+    }
+    switches
 }
 
 /// Chooses candidates for a router without a gateway port, because machines on a physical network
@@ -106,7 +111,7 @@ fn choose(reader: &mut Reader<'_>, router: Uuid) -> Option<Candidates> {
         return None;
     }
     let mut networks = BTreeMap::<NodeName, BTreeSet<Uuid>>::new();
-    for switch in physical_switches(reader, router) {
+    for switch in physical_switches(reader, router).into_keys() {
         for node in plugged_nodes(reader, switch) {
             networks.entry(node).or_default().insert(switch);
         }
@@ -136,10 +141,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, router: Uuid) {
     reader.demand(cell::HolderGroup(router));
     reader.demand(cell::PlacedUnit(Unit::Redirect(router)));
     if candidates.nodes.len() > 1 {
-        for node in &candidates.nodes {
-            reader.put(cell::GatewaysOfDomain(domain.0), node.clone());
-        }
-        reader.demand(cell::DomainWatches(domain.0));
+        holder::row::watch_in_domain(reader, domain.0, &candidates.nodes);
     }
 }
 

@@ -193,7 +193,6 @@ fn of_external_port(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<HolderGro
     for node in &candidates {
         reader.put(cell::WatchIntervals(node.clone()), interval);
         reader.demand(cell::Gateway(node.clone()));
-        watch_from(reader, node, &candidates);
     }
     Some(Arc::new(HolderGroup {
         owner: format!("port {}", port.name),
@@ -227,6 +226,15 @@ pub(crate) fn use_on(reader: &mut Reader<'_>, group: Uuid, user: NodeName) {
     if resolved.duty != Duty::Route {
         reader.demand(cell::PlacedUnit(Unit::Holder(group, user)));
     }
+}
+
+/// Makes all nodes of a domain watch these gateways. Other nodes then show which of two candidates
+/// has lost its tunnel.
+pub(crate) fn watch_in_domain(reader: &mut Reader<'_>, component: Uuid, gateways: &[NodeName]) {
+    for node in gateways {
+        reader.put(cell::GatewaysOfDomain(component), node.clone());
+    }
+    reader.demand(cell::DomainWatches(component));
 }
 
 /// Gives a node a watch for each of these gateways.

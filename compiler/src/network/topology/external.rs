@@ -5,7 +5,8 @@
 //! keep no state, so no single node has to be chosen.
 //!
 //! A localport is on several nodes, and only one may talk to the machine. So if the switch has a
-//! localport, the nodes are *candidates* that watch each other (`edge/holder.rs`).
+//! localport, the nodes are *candidates*, and are watched like those of a router
+//! (`edge/holder.rs`).
 
 use std::sync::Arc;
 
@@ -48,6 +49,7 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     }
     if nodes.len() > 1 && !reader.is_empty(cell::LocalportsOf(switch)) {
         reader.demand(cell::HolderGroup(uuid));
+        holder::row::watch_in_domain(reader, domain.0, &nodes);
     }
     Some(nodes.into())
 }

@@ -103,13 +103,24 @@ pub(crate) fn of_router(
         return;
     };
     let homes = homes_of_port(reader, router_port);
-    for (position, node) in homes.iter().enumerate() {
-        let others = homes.iter().filter(|it| *it != node);
-        let watches = others.filter_map(|it| Some(reader.read(cell::Watch(it.clone()))?.port()));
-        let (is_first, watches) = (position == 0, watches.collect());
-        let takeover = (homes.len() > 1).then_some(Takeover { is_first, watches });
-        add(reader, draft, (switch, port), (node, takeover), [address]);
+    for node in &homes {
+        of_candidate(reader, draft, (switch, port), (node, &homes), address);
     }
+}
+
+/// Announces an address of a switch port on one of its `homes`, whenever that may have taken over.
+pub(super) fn of_candidate(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    port: (Uuid, Uuid),
+    (node, homes): (&NodeName, &[NodeName]),
+    address: (Mac, IpAddr),
+) {
+    let others = homes.iter().filter(|it| *it != node);
+    let watches = others.filter_map(|it| Some(reader.read(cell::Watch(it.clone()))?.port()));
+    let (is_first, watches) = (homes.first() == Some(node), watches.collect());
+    let takeover = (homes.len() > 1).then_some(Takeover { is_first, watches });
+    add(reader, draft, port, (node, takeover), [address]);
 }
 
 /// Announces the addresses in the joined switch port's `options:nat-addresses="MAC IP…"`.

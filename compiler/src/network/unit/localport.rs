@@ -14,7 +14,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Symbol, inport};
 
 use super::draft::{Draft, keys_of, physical_flow, port_flow, port_key};
-use super::{port_security, responder};
+use super::{announce, port_security, responder};
 use crate::cells::cell::{self, Reader};
 use crate::edge::holder::flow::choose_among;
 use crate::network::model::{Link, PortKind, SwitchPort};
@@ -23,7 +23,7 @@ use crate::network::topology::external;
 use crate::network::topology::localport::interface;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::output::physical::{from_inside, set_flag};
+use crate::output::physical::{MULTICAST, from_inside, set_flag};
 use crate::pipeline::register::{FLAGS, FROM_OUTSIDE, INPORT, LOOPBACK, OFPORT};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, PortKey, TUNNEL_OFPORT, priority, table};
@@ -72,9 +72,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
     draft.own("Logical_Switch_Port", uuid, &port.name);
     let here = Scope::At(place.node);
     connect(draft, keys, place.ofport, &here);
+    let mut is_announced = false;
     for machine in reader.members(cell::ExternalPortsOn(port.switch)) {
-        let own = ((uuid, &*port), keys, place.ofport);
-        serve(reader, draft, own, node, machine);
+        let servers = serve(reader, draft, (&port, keys, place.ofport), node, machine);
+        if let Some(servers) = servers.filter(|it| it.len() > 1) {
+            let announces = !std::mem::replace(&mut is_announced, true);
+            fail_over(reader, draft, (uuid, machine), (node, &servers), announces);
+        }
     }
     let datapath = Datapath::switch(port.switch);
     port_security::compile(draft, datapath, &port, &here);
@@ -83,14 +87,15 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
     }
 }
 
-/// Adds the flows between a localport and the machine of an external port, if `node` serves it.
+/// Adds the flows between a localport and the machine of an external port, if `node` may serve it.
+/// Returns all such nodes, the preferred one first.
 fn serve(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
-    ((own, port), (datapath, key), ofport): ((Uuid, &SwitchPort), (DatapathKey, PortKey), Ofport),
+    (port, (datapath, key), ofport): (&SwitchPort, (DatapathKey, PortKey), Ofport),
     node: &NodeName,
     uuid: Uuid,
-) -> Option<()> {
+) -> Option<Vec<NodeName>> {
     let machine = reader.read(cell::SwitchPort(uuid)).cloned()?;
     let servers = external::servers(reader, uuid, &machine).into_iter();
     let mut servers = Vec::from_iter(servers.map(|(_, plug)| plug));
@@ -99,20 +104,6 @@ fn serve(
     let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
     let localnet = port_key(reader, port.switch, localnet)?;
     let here = Scope::At(node.clone());
-    if servers.first() != Some(plug) {
-        let candidates = Vec::from_iter(servers.iter().map(|it| it.node.clone()));
-        let group = (external::group_of(uuid, own), &candidates[..]);
-        let group = OfAction::Group(choose_among(reader, draft, group, &here)?.get());
-        let to_machine = |from| machine.addresses.iter().map(move |to| (from, to));
-        for ((from, _), (to, _)) in port.addresses.iter().flat_map(to_machine) {
-            let table = Stage::LsOutCheckPortSec.table();
-            let mut flow = port_flow(table, datapath, localnet, vec![group.clone()]);
-            flow.priority = priority::ONLY_FROM_HOLDER;
-            flow.matches = flow.matches.exact(Field::EthSrc, from.to_bits());
-            flow.matches = flow.matches.exact(Field::EthDst, to.to_bits());
-            draft.physical(&here, flow);
-        }
-    }
     for (mac, _) in &machine.addresses {
         for (from, to, ofport, field) in [
             (localnet, key, ofport, Field::EthSrc),
@@ -134,6 +125,46 @@ fn serve(
             inport(port.name.clone()) & request,
             answer,
         );
+    }
+    Some(servers.into_iter().map(|it| it.node).collect())
+}
+
+/// Lets only the first live one of the `servers` send the localport's frames to the machine of an
+/// external port. If it `announces`, it also shows the physical network the MAC's new place.
+fn fail_over(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (localport, external): (Uuid, Uuid),
+    (node, servers): (&NodeName, &[NodeName]),
+    announces: bool,
+) -> Option<()> {
+    let port = reader.read(cell::SwitchPort(localport)).cloned()?;
+    if let Some(address) = port.ips().next().filter(|_| announces) {
+        let own = (port.switch, localport);
+        announce::of_candidate(reader, draft, own, (node, servers), address);
+    }
+    if servers.first() == Some(node) {
+        return None;
+    }
+    let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
+    let (datapath, localnet) = keys_of(reader, port.switch, localnet)?;
+    let (here, group) = (
+        Scope::At(node.clone()),
+        external::group_of(external, localport),
+    );
+    let choose = OfAction::Group(choose_among(reader, draft, (group, servers), &here)?.get());
+    let machine = &reader.read(cell::SwitchPort(external))?.addresses;
+    let receivers = machine.iter().map(|(mac, _)| (mac.to_bits(), ALL_BITS));
+    let receivers = receivers.chain(announces.then_some((MULTICAST, MULTICAST)));
+    for (to, mask) in receivers {
+        for (from, _) in &port.addresses {
+            let table = Stage::LsOutCheckPortSec.table();
+            let mut flow = port_flow(table, datapath, localnet, vec![choose.clone()]);
+            flow.priority = priority::ONLY_FROM_HOLDER;
+            flow.matches = flow.matches.exact(Field::EthSrc, from.to_bits());
+            flow.matches = flow.matches.masked(Field::EthDst, to, mask);
+            draft.physical(&here, flow);
+        }
     }
     Some(())
 }
@@ -172,3 +203,6 @@ fn connect(
     draft.physical(here, back);
     draft.physical(here, from_inside(leave));
 }
+
+/// The mask for a whole MAC.
+const ALL_BITS: u64 = (1 << 48) - 1;

@@ -22,7 +22,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::output::physical::set_bits;
+use crate::output::physical::{MULTICAST, set_bits};
 use crate::pipeline::ct_state::{DNAT, ESTABLISHED, TRACKED};
 use crate::pipeline::register::{FLAGS, OPENS, POINT};
 use crate::pipeline::stage::Stage;
@@ -179,8 +179,6 @@ fn set_flags(value: u32, mask: u32) -> Action {
 
 /// Bytes of a packet in its report: enough for its headers.
 const REPORTED_BYTES: u16 = 256;
-/// The bit of a MAC that multicast addresses have.
-const MULTICAST: u64 = 1 << 40;
 /// The bit of a port number that Linux gives clients (`net.ipv4.ip_local_port_range`).
 const CLIENT_PORT: u16 = 1 << 15;
 /// The bit of `ip_frag` for all fragments but the first.

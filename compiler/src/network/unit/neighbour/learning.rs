@@ -18,7 +18,7 @@ use crate::network::topology::residence::senders_of_port;
 use crate::network::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
-use crate::output::physical::in_network;
+use crate::output::physical::{MULTICAST, in_network};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{Cookie, DatapathKey, PortKey, priority, register, table};
 use crate::punts::packet::kind::Kind;
@@ -60,7 +60,7 @@ pub(crate) fn learn_from_network(
             let copied = matches.exact(outport, learners);
             add(table::OUTPUT, priority, copied, learn.clone());
             if !learn.is_empty() {
-                let unicast = from_network.masked(Field::EthDst, 0u8, GROUP);
+                let unicast = from_network.masked(Field::EthDst, 0u8, MULTICAST);
                 let actions = [learn, vec![OfAction::Clone(copy.clone()), past.clone()]].concat();
                 add(stage.table(), priority::LEARN_AND_COPY, unicast, actions);
             }
@@ -96,7 +96,7 @@ pub(crate) fn learn_from_ports(
     let messages = messages.map(|message| message.masked(flags, 0u8, register::FROM_OUTSIDE));
     let lookup = Stage::LsInL2Lkup.table();
     for message in messages.clone() {
-        let to_all = message.masked(Field::EthDst, GROUP, GROUP);
+        let to_all = message.masked(Field::EthDst, MULTICAST, MULTICAST);
         let actions = [&copy[..], &flood].concat();
         add(lookup, priority::COPY_TO_LEARNERS, to_all, actions);
     }
@@ -231,8 +231,8 @@ fn learn(
     // Learn no multicast MAC, and nothing from an advertisement that omits the MAC.
     let arp = Match::new().exact(Field::EthType, ARP);
     for nonsense in [
-        arp.masked(Field::ArpSha, GROUP, GROUP),
-        nd(ADVERTISEMENT).masked(Field::NdTll, GROUP, GROUP),
+        arp.masked(Field::ArpSha, MULTICAST, MULTICAST),
+        nd(ADVERTISEMENT).masked(Field::NdTll, MULTICAST, MULTICAST),
         nd(ADVERTISEMENT).exact(Field::NdTll, 0u8),
     ] {
         add(priority::LEARN_NOTHING, nonsense, Vec::new());
@@ -300,5 +300,3 @@ const REACHABLE: u16 = 30;
 const IDLE: u16 = 14_400;
 /// `eth_type`.
 const ARP: u16 = 0x0806;
-/// The multicast bit of a MAC.
-const GROUP: u64 = 1 << 40;
