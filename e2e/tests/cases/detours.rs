@@ -108,7 +108,10 @@ pub(super) async fn a_port_reaches_an_address_that_others_may_have_through_a_bal
                 }
             }
         }
-        Ok(())
+        // Without port security.
+        lab.nbctl_with(&["--wait=hv"], "lsp-set-port-security hand_a")
+            .await?;
+        is_seen(a.netns(), Over::Tcp, (balanced, 2222), balanced).await
     })
     .await
 }

@@ -52,6 +52,11 @@ impl SwitchPort {
         self.takes_unknown || !allowed.all(is_listed)
     }
 
+    /// Returns true for the port of a machine that may have further addresses than it lists.
+    pub(crate) fn may_have_others(&self) -> bool {
+        !self.is_host && (self.is_unguarded() || self.has_unlisted_addresses())
+    }
+
     /// Returns true if port security lets the port send from any IP address.
     pub(crate) fn is_unguarded(&self) -> bool {
         self.security.is_empty() || self.security.iter().any(|entry| entry.networks.is_empty())

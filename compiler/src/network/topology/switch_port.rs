@@ -332,7 +332,7 @@ fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
     };
     for ip in all().filter(|_| port.kind == PortKind::Interface) {
         let has_several = all().any(|other| other != ip && other.is_ipv4() == ip.is_ipv4());
-        if has_several || port.has_unlisted_addresses() {
+        if has_several || port.may_have_others() {
             reader.put(cell::PortsWithAlias(port.switch, ip), uuid);
             reader.put(cell::PortsWithAliases(port.switch), uuid);
         }

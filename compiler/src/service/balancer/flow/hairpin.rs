@@ -42,7 +42,7 @@ pub(crate) fn of_port(draft: &mut Draft, port: &SwitchPort, here: &Scope) {
     let (datapath, stage) = (Datapath::switch(port.switch), Stage::LsOutUnsnat);
     for (_, ip) in port.ips() {
         of_address(draft, datapath, ip, here);
-        if port.has_unlisted_addresses() && !port.is_host {
+        if port.may_have_others() {
             let is_new = Symbol::FlagsLoopback.is(0) & balancing::has_returned().is(0);
             let matches = outport(port.name.clone()) & sent_from(ip) & is_new;
             let mark = vec![balancing::has_returned().set(1), stage.enter()];
@@ -93,10 +93,11 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, ba
                     endpoint,
                     hairpin,
                 };
-                match tracked.owner(reader) {
-                    Some(port) => drop(tracked.by_endpoint(reader, draft, port)),
-                    None if unlisted.contains(&endpoint) => tracked.by_source(reader, draft),
-                    None => {}
+                if let Some(port) = tracked.owner(reader) {
+                    tracked.by_endpoint(reader, draft, port);
+                }
+                if unlisted.contains(&endpoint) {
+                    tracked.by_source(reader, draft);
                 }
             }
         }
