@@ -79,6 +79,22 @@ pub(super) async fn a_router_finds_hosts_that_no_port_lists() -> anyhow::Result<
         lab.nbctl("set Logical_Router r options:chassis=n2").await?;
         lab.flows_are_as_computed().await?;
         must_answer(a, "10.72.0.73").await?;
+
+        // A learned host goes, and the binding's host answers no request.
+        lab.nbctl("set Logical_Router r options:mac_binding_age_threshold=1")
+            .await?;
+        lab.flows_are_as_computed().await?;
+        ip(b, "address add 10.72.0.74/24 dev eth0").await?;
+        must_answer(a, "10.72.0.74").await?;
+        let silent = format!(
+            "ip address del 10.72.0.74/24 dev eth0; ip link set eth0 address {old}
+            echo 8 >/proc/sys/net/ipv4/conf/eth0/arp_ignore; ip address add 10.72.0.74/24 dev eth0
+            ip neighbour replace 10.72.0.1 lladdr 0a:00:00:00:72:01 dev eth0 nud permanent"
+        );
+        lab::sh(b.netns(), &silent)?;
+        lab.nbctl(&format!("static-mac-binding-add r-far 10.72.0.74 {old}"))
+            .await?;
+        must_answer(a, "10.72.0.74").await?;
         lab.nbctl("--all destroy Static_MAC_Binding").await?;
         without(lab, &["near", "far"], &["r"]).await
     })

@@ -99,23 +99,38 @@ fn to_egress() -> OfAction {
     resubmit(egress.map_or(table::DELIVER, Stage::table))
 }
 
-/// Adds the flow that uses a configured MAC for a next hop, instead of sending a request. A learned
-/// MAC takes precedence.
+/// Adds the flows that use a configured MAC for a next hop, instead of sending a request. A learned
+/// MAC takes precedence only while it is confirmed, because its host may have gone.
 pub(super) fn assume(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     (port, router_port): (Uuid, &RouterPort),
     (mac, ip): (Mac, IpAddr),
 ) {
-    let router = router_port.router;
-    let Some(keys) = keys_of(reader, router, port) else {
+    let Some(keys) = Keys::of(reader, port, router_port) else {
         return;
     };
-    for (scope, _) in asking(reader, port, router_port) {
+    let connected = reader
+        .read(cell::Connected(port))
+        .cloned()
+        .unwrap_or_default();
+    let mut own = connected.iter().copied().chain(router_port.link_scope());
+    let own = own.find(|it| it.contains(&ip));
+    for (scope, receivers) in asking(reader, port, router_port) {
         let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
-        let matches = towards(keys, ip.into());
-        let flow = physical_flow(table::RESOLVED, priority::ASSUMED, matches, actions);
-        draft.physical(&scope, flow);
+        let matches = towards(keys.router, ip.into());
+        let request = own.map(|it| request(keys, receivers, (router_port.mac, it.addr())));
+        let mut add = draft.physical_flows(&scope);
+        if let Some(confirm) = request.as_ref().and_then(confirmation) {
+            let actions = [&[confirm], &actions[..]].concat();
+            add(
+                table::RESOLVED,
+                priority::ASSUMED_STALE,
+                stale(matches.clone()),
+                actions,
+            );
+        }
+        add(table::RESOLVED, priority::ASSUMED, matches, actions);
     }
 }
 
@@ -246,22 +261,32 @@ pub(crate) fn ask_as(
 fn ask(
     draft: &mut Draft,
     here: &Scope,
-    [stale, unknown]: [u16; 2],
+    [known, unknown]: [u16; 2],
     packets: Match,
     request: &Request,
 ) {
-    // Encoding fails only for lists of actions that are much longer than this one.
-    let (Ok(encoded), Ok(resolve)) = (request.encode(), request.action()) else {
+    let (Some(confirm), Ok(resolve)) = (confirmation(request), request.action()) else {
         return;
     };
-    let confirm = Kind::StaleNeighbour.action(Kind::StaleNeighbour.userdata(&encoded));
-    let learned = packets.clone().exact(Field::Reg(register::NEIGHBOURS), 0u8);
+    let learned = stale(packets.clone());
     for flow in [
-        physical_flow(table::RESOLVED, stale, learned, vec![confirm, to_egress()]),
+        physical_flow(table::RESOLVED, known, learned, vec![confirm, to_egress()]),
         physical_flow(table::RESOLVED, unknown, packets, vec![resolve]),
     ] {
         draft.physical(here, flow);
     }
+}
+
+/// Limits a match to the packets with a learned MAC that is not confirmed.
+fn stale(packets: Match) -> Match {
+    packets.exact(Field::Reg(register::NEIGHBOURS), 0u8)
+}
+
+/// Returns the action that turns a copy of the packet into a request. Encoding fails only for much
+/// longer lists of actions.
+fn confirmation(request: &Request) -> Option<OfAction> {
+    let userdata = Kind::StaleNeighbour.userdata(&request.encode().ok()?);
+    Some(Kind::StaleNeighbour.action(userdata))
 }
 
 /// Returns the order to turn a packet into a request from `own`.
