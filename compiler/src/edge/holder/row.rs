@@ -29,7 +29,6 @@ use super::model::{Duty, HolderGroup, Outlet, ParsedGroup, Uplinks, Watch, Watch
 use crate::cells::cell::{self, Contribution, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::network::node::NodeName;
-use crate::network::topology::external;
 use crate::network::topology::residence::{known, split};
 use crate::output::compilation::unit::Unit;
 
@@ -183,7 +182,7 @@ fn of_external_port(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<HolderGro
     let candidates = reader.read(cell::ExternalNodes(uuid))?.to_vec();
     let port = reader.read(cell::SwitchPort(uuid)).cloned()?;
     for localport in reader.members(cell::LocalportsOf(port.switch)) {
-        let group = external::group_of(uuid, localport);
+        let group = localport_group(uuid, localport);
         reader.contribute(Contribution::HolderGroup(group));
     }
     let group = reader.read(cell::SwitchPortRow(uuid))?.ha_chassis_group?;
@@ -201,6 +200,11 @@ fn of_external_port(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<HolderGro
         addresses: Vec::new(),
         candidates,
     }))
+}
+
+/// Returns the UUID that numbers the OpenFlow group between an external port and a localport.
+pub(crate) fn localport_group(external: Uuid, localport: Uuid) -> Uuid {
+    Uuid::new_v5(&external, localport.as_bytes())
 }
 
 /// Requests the number of a gateway.

@@ -54,11 +54,6 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     Some(nodes.into())
 }
 
-/// Returns the UUID that numbers the OpenFlow group between an external port and a localport.
-pub(crate) fn group_of(external: Uuid, localport: Uuid) -> Uuid {
-    Uuid::new_v5(&external, localport.as_bytes())
-}
-
 /// Returns the places where the port's requests arrive. For each of its nodes on the physical
 /// network, that is the name of the switch's localnet port, and its patch port there.
 pub(crate) fn servers(

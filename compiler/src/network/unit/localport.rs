@@ -17,6 +17,7 @@ use super::draft::{Draft, keys_of, physical_flow, port_flow, port_key};
 use super::{announce, port_security, responder};
 use crate::cells::cell::{self, Reader};
 use crate::edge::holder::flow::choose_among;
+use crate::edge::holder::row::localport_group;
 use crate::network::model::{Link, PortKind, SwitchPort};
 use crate::network::node::{NodeName, Ofport};
 use crate::network::topology::external;
@@ -150,7 +151,7 @@ fn fail_over(
     let (datapath, localnet) = keys_of(reader, port.switch, localnet)?;
     let (here, group) = (
         Scope::At(node.clone()),
-        external::group_of(external, localport),
+        localport_group(external, localport),
     );
     let choose = OfAction::Group(choose_among(reader, draft, (group, servers), &here)?.get());
     let machine = &reader.read(cell::SwitchPort(external))?.addresses;
