@@ -81,6 +81,8 @@ pub struct Delivery {
     pub(crate) reused: BTreeSet<IpAddr>,
     /// The BFD ports towards the gateways that had taken this one for dead, and see it again.
     pub(crate) recovered: BTreeSet<u16>,
+    /// True if other nodes have taken over its egress addresses (`main_loop/absences.rs`).
+    pub(crate) was_absent: bool,
     /// True if a query waits for the current counts of connections.
     pub(crate) reads_record: bool,
     /// Number of the compilation that these changes complete. `None`: hold them back until one is

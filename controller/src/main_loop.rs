@@ -52,6 +52,7 @@ use crate::southbound::Feed;
 use crate::status::{NodeStatus, Status};
 use crate::{Config, Error, northbound, status};
 
+mod absences;
 mod exams;
 mod queries;
 mod record;
@@ -198,6 +199,7 @@ struct Main {
     /// For each node, its *watches*: ports that use BFD to see whether a gateway node or a next hop
     /// is alive. A node without any has no entry.
     watches: BTreeMap<NodeName, Arc<Watches>>,
+    absences: absences::Absences,
     /// The tunnels of mirrors, for the nodes that have any.
     mirrors: BTreeMap<NodeName, Arc<MirrorTunnels>>,
     /// The nodes that get probes, which test whether encrypted tunnels work.
@@ -263,6 +265,7 @@ impl Main {
             nodes: BTreeMap::new(),
             unseeded: Vec::new(),
             watches: BTreeMap::new(),
+            absences: absences::Absences::default(),
             mirrors: BTreeMap::new(),
             peers: watch::Sender::default(),
             shared: Shared::default(),
@@ -328,6 +331,7 @@ impl Main {
             self.log_problems();
             self.publish();
             self.publish_next_hops();
+            self.report_absences();
         }
     }
 
@@ -343,6 +347,7 @@ impl Main {
         let deadlines = [
             self.cluster.deadline(self.ticked_at),
             self.problems.due_at(),
+            self.absences.due_at(),
         ];
         let deadline = deadlines.into_iter().flatten().min();
         let (is_compiling, is_writing) = (self.compiling.is_some(), self.writing.is_some());

@@ -267,6 +267,7 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
         taking: delivery.is_taking,
         reused: delivery.reused.iter().copied().collect(),
         recovered: delivery.recovered.iter().copied().collect(),
+        absent: delivery.was_absent,
         reads_record: delivery.reads_record,
     }
 }

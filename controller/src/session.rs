@@ -488,6 +488,9 @@ impl Session {
             reading.ignores_entries = self.record.is_on();
         }
         self.packets.reclaim(&delivery.recovered, now);
+        if delivery.was_absent {
+            self.packets.standby.note_absence();
+        }
         self.record.ports_left(&delivery.stale_zones, now);
         self.record.addresses_reused(&delivery.reused, now);
         if delivery.reads_record {

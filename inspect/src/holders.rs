@@ -186,7 +186,20 @@ impl Holders {
     /// Returns whether connected nodes watch a node, and none of them sees it alive.
     fn is_dead(&self, node: &NodeName, is_connected: impl Fn(&NodeName) -> bool) -> bool {
         let watchers = self.verdicts.iter().filter(|it| is_connected(it.0));
-        watchers.filter_map(|it| it.1.get(node)).max() == Some(&false)
+        let mut verdicts = watchers.filter_map(|it| it.1.get(node)).peekable();
+        verdicts.peek().is_some() && verdicts.all(|is_alive| !is_alive)
+    }
+
+    /// Returns the dead candidates of the egress addresses that another node can take over.
+    pub(crate) fn dead_translators(
+        &self,
+        is_connected: impl Fn(&NodeName) -> bool,
+    ) -> BTreeSet<NodeName> {
+        let groups = self.groups.values();
+        let groups = groups.filter(|it| it.duty == Duty::Egress && it.candidates.len() > 1);
+        let all = BTreeSet::from_iter(groups.flat_map(|it| &it.candidates)).into_iter();
+        let dead = all.filter(|it| self.is_dead(it, &is_connected));
+        dead.cloned().collect()
     }
 
     /// Returns the holder of each router with a gateway port and of each external port, or its
@@ -449,6 +462,25 @@ mod tests {
             let all = holders.next_hops(|it| has_view(views, it));
             let nodes = all.values().flat_map(|it| &it.nodes);
             assert_eq!(nodes.count(), routes, "{views:?}");
+        }
+    }
+
+    #[test]
+    fn a_candidate_of_an_egress_address_is_dead_only_if_no_node_sees_it() {
+        let cases: [(&str, Duty, &[&str], &str); 5] = [
+            ("a has just died", Duty::Egress, &["abc", "bc", "cb"], "a"),
+            ("b is cut off", Duty::Egress, &["ac", "b", "ca"], "b"),
+            ("a user sees a", Duty::Egress, &["bc", "cb", "uabc"], ""),
+            ("nothing is known", Duty::Egress, &[], ""),
+            ("no translation", Duty::Answer, &["bc", "cb"], ""),
+        ];
+        for (case, duty, views, expected) in cases {
+            let dead = with_views(duty, views).dead_translators(|it| has_view(views, it));
+            assert_eq!(
+                String::from_iter(dead.iter().map(NodeName::as_str)),
+                expected,
+                "{case}"
+            );
         }
     }
 

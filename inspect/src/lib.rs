@@ -63,7 +63,7 @@ pub mod internal {
     pub use crate::observer::floods::{DroppedRequests, dropped_requests};
     pub use crate::observer::{
         candidates, set_connections, set_duplicates, set_faults, set_holder_group, set_migrations,
-        set_verdicts, take_next_hops, take_router_holders,
+        set_verdicts, take_dead_translators, take_next_hops, take_router_holders,
     };
     pub use crate::page::{Controllers, render_page};
     pub use crate::placement::with_nodes;

@@ -80,6 +80,7 @@ struct Observed {
 struct Taken {
     next_hops: bool,
     router_holders: bool,
+    dead_translators: bool,
 }
 
 impl Observer {
@@ -502,6 +503,17 @@ pub fn take_next_hops(observer: &mut Observer) -> Option<NextHops> {
 pub fn take_router_holders(observer: &mut Observer) -> Option<BTreeMap<Uuid, NodeName>> {
     let is_due = !std::mem::replace(&mut observer.taken.router_holders, true);
     is_due.then(|| observer.holders.of_routers(|it| observer.is_reachable(it)))
+}
+
+/// Returns the candidates of egress addresses that no node sees alive, if they may have changed
+/// since the last call.
+pub fn take_dead_translators(observer: &mut Observer) -> Option<BTreeSet<NodeName>> {
+    let is_due = !std::mem::replace(&mut observer.taken.dead_translators, true);
+    is_due.then(|| {
+        observer
+            .holders
+            .dead_translators(|it| observer.is_reachable(it))
+    })
 }
 
 /// Returns the candidates of all addresses. A node may occur several times.

@@ -9,10 +9,11 @@
 //! earlier list could lack gateways, and their ports would be removed.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use weft_compiler::internal::take_holder_changes;
 use weft_compiler::{Compiler, NodeName};
-use weft_inspect::internal::{candidates, set_holder_group, take_next_hops};
+use weft_inspect::internal::{candidates, set_holder_group, take_dead_translators, take_next_hops};
 
 use super::Main;
 use crate::cluster::ClusterEvent;
@@ -55,11 +56,27 @@ impl Main {
         }
     }
 
+    /// Tells the sessions of candidates that the other nodes have lost sight of them.
+    pub(super) fn report_absences(&mut self) {
+        let now = Instant::now();
+        if let Some(dead) = take_dead_translators(&mut self.observer) {
+            let interval =
+                |node: &NodeName| self.watches.values().find_map(|it| it.get(node)?.interval);
+            self.absences.set_dead(dead, interval, now);
+        }
+        for tasks in self.absences.take(now).filter_map(|it| self.nodes.get(it)) {
+            tasks.flows.leave(|it| it.was_absent = true);
+        }
+    }
+
     /// Tells a gateway that `watcher` sees it again, if that is a candidate beside it.
     pub(super) fn report_recovery(&self, gateway: &NodeName, watcher: &NodeName) {
         let watch = self.watches.get(gateway).and_then(|it| it.get(watcher));
         if let Some((watch, tasks)) = watch.zip(self.nodes.get(gateway)) {
-            tasks.flows.leave(|it| it.recovered.extend([watch.port()]));
+            tasks.flows.leave(|it| {
+                it.recovered.insert(watch.port());
+                it.dial = true;
+            });
         }
     }
 

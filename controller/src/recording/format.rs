@@ -135,6 +135,8 @@ pub(crate) struct Delivered {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) recovered: Vec<u16>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) absent: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) reads_record: bool,
 }
 

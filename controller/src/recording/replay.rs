@@ -182,6 +182,7 @@ fn delivery(delivered: Delivered, layers: &mut Arc<NodeLayers>) -> Result<Delive
         is_taking: delivered.taking,
         reused: delivered.reused.into_iter().collect(),
         recovered: delivered.recovered.into_iter().collect(),
+        was_absent: delivered.absent,
         reads_record: delivered.reads_record,
         ..Delivery::default()
     };

@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::timeout;
 use weft_fabric::internal::{Client, POOLS, await_alive, set_silent, set_up_host};
-use weft_fabric::node::{underlay_ipv4, underlay_ipv6};
+use weft_fabric::node::{Node, underlay_ipv4, underlay_ipv6};
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
@@ -96,16 +96,26 @@ pub(super) async fn the_old_connections_of_a_returning_holder_harm_no_packet() -
         for end in ended.into_iter().flatten().flatten() {
             end.set_zero_linger()?;
         }
+        // An old entry of n1 has this port for another pod.
+        let mut successor = open(&near, 20_003).await?;
+        has_no_connections(&lab.fabric.nodes()[0]).await?;
         set_silent(&lab.fabric, "n1", false)?;
         all_watches_are_up(lab).await?;
         is_held_by(lab, &client, "n1").await?;
         exchange(&mut busy).await.context("beyond the old window")?;
-        // Only the old entry lets the server speak first.
-        for [pod, server] in &mut idle {
-            transfer(server, pod, 1).await.context("idle")?;
-        }
+        exchange(&mut successor).await.context("another pod")?;
+        exchange(&mut idle).await.context("idle")?;
         open(&far, 20_002).await.context("the same pod and port")?;
-        open(&near, 20_003).await.context("another pod")?;
+
+        // The absence of a standby leaves the holder its entries, so a server can send first.
+        set_silent(&lab.fabric, "n2", true)?;
+        await_alive(&lab.fabric.nodes()[0], 0).await?;
+        set_silent(&lab.fabric, "n2", false)?;
+        all_watches_are_up(lab).await?;
+        is_held_by(lab, &client, "n1").await?;
+        for [pod, server] in &mut idle {
+            transfer(server, pod, 1).await.context("the server first")?;
+        }
         lab.write("egress", None)
     })
     .await
@@ -246,19 +256,7 @@ async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) ->
     for server in underlay(CLIENT) {
         connections.push(open(pods[1], server).await?);
     }
-    eventually(async || {
-        let n2 = &lab.fabric.nodes()[1];
-        let known = n2.appctl("dpctl/dump-conntrack", &[]).await?;
-        // The entries without a zone are the host's, which translates nothing.
-        let known = Vec::from_iter(known.lines().filter(|it| it.contains("zone="))).join("\n");
-        let is_known = |it: &IpAddr| known.contains(&format!("dst={it},sport=7,"));
-        ensure!(
-            !egress().iter().any(is_known),
-            "the standby keeps:\n{known}"
-        );
-        Ok(())
-    })
-    .await?;
+    has_no_connections(&lab.fabric.nodes()[1]).await?;
 
     lab.kill_weft()?;
     // n3 loses only the packets of its watch for n1, so it sends to the standby.
@@ -286,6 +284,20 @@ async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) ->
     all_watches_are_up(lab).await?;
     lab.restart_weft()?;
     is_held_by(lab, client, "n1").await
+}
+
+/// Waits until a node translates no connection to the port of [`listen`].
+async fn has_no_connections(node: &Node) -> Result<()> {
+    eventually(async || {
+        let known = node.appctl("dpctl/dump-conntrack", &[]).await?;
+        // The entries without a zone are the host's, which translates nothing.
+        let known = Vec::from_iter(known.lines().filter(|it| it.contains("zone="))).join("\n");
+        let is_known = |it: &IpAddr| known.contains(&format!("dst={it},sport=7,"));
+        let name = node.name();
+        ensure!(!egress().iter().any(is_known), "{name} keeps:\n{known}");
+        Ok(())
+    })
+    .await
 }
 
 fn listen(client: &Client) -> Result<TcpListener> {

@@ -1,4 +1,4 @@
-//! Flushes the tracked connections of an egress address on a node that does not hold it.
+//! Flushes the tracked connections of an egress address that another node holds, or has held.
 //!
 //! An *egress address* replaces the source of pods' packets to the outside. It has an ordered list
 //! of nodes, its *candidates*. The first live one is the *holder*, and translates the packets. A
@@ -8,10 +8,12 @@
 //! elsewhere. At its next takeover, another pod may have the source port of such an entry. That
 //! connection would get another port and break, and its replies would reach the wrong pod.
 //!
-//! A standby translates no packet, so the flush harms no connection.
+//! A standby translates no packet, so the flush harms no connection. A node that was cut off is no
+//! standby, and holds the address again as soon as it is back. So after such an *absence*
+//! (`main_loop/absences.rs`), all its addresses are flushed when its switch first answers.
 //!
-//! Must not: flush on a node that may be the holder. Its idle connections need their entries if the
-//! server sends first.
+//! Must not: flush on any other node that may be the holder. Its idle connections need their
+//! entries if the server sends first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -38,19 +40,37 @@ pub(in crate::session) struct Standby {
     has_other_flows: bool,
     /// The addresses that were flushed, and that this node has not held since.
     clean: BTreeSet<IpAddr>,
+    /// The progress of the flush after an absence.
+    absence: Option<Absence>,
     /// Time of the next look for addresses to flush.
     due: Option<Instant>,
     /// Flushes that the session has not taken yet.
     pub(in crate::session) flushes: Vec<CtFlush>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Absence {
+    Noted,
+    /// The ports were requested. A flush into a connection that is about to end would be lost.
+    Calling,
+}
+
 impl Standby {
+    /// Notes that other nodes have taken over this node's addresses.
+    pub(in crate::session) fn note_absence(&mut self) {
+        self.absence.get_or_insert(Absence::Noted);
+    }
+
     /// Notes the state of ports that the switch has listed or changed.
     pub(in crate::session) fn observe<'a>(
         &mut self,
         ports: impl IntoIterator<Item = &'a PortDesc>,
         now: Instant,
     ) {
+        if self.absence.take_if(|it| *it == Absence::Calling).is_some() {
+            let all = Vec::from_iter(self.translations.values().map(|it| self.widened(it)));
+            self.flushes.extend(all);
+        }
         for port in ports {
             let Some(number) = port.port.to_u16() else {
                 continue;
@@ -126,6 +146,7 @@ impl Sender for Standby {
         // The node may hold an address before the switch is back.
         self.clean.clear();
         self.live.clear();
+        self.absence = self.absence.and(Some(Absence::Noted));
         (self.has_asked, self.has_other_flows, self.due) = (false, true, None);
     }
 
@@ -134,14 +155,18 @@ impl Sender for Standby {
     }
 
     fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        let is_ready = !self.has_other_flows && !self.translations.is_empty();
+        if is_ready && self.absence == Some(Absence::Noted) {
+            self.absence = Some(Absence::Calling);
+            effects.push(list_ports());
+        }
         // Until the switch has its new flows, the old order of candidates applies.
         if self.due.take_if(|due| *due <= now).is_none() || self.has_other_flows {
             return;
         }
         // The address may have returned while no session was connected.
         if !std::mem::replace(&mut self.has_asked, true) {
-            let list = request::multipart(MultipartRequest::Ports(PortNo::ANY));
-            effects.push(Effect::Send(request::encode(0, list)));
+            effects.push(list_ports());
         }
         let elsewhere = self.held_elsewhere();
         for connections in self.translations.values() {
@@ -153,6 +178,11 @@ impl Sender for Standby {
             }
         }
     }
+}
+
+fn list_ports() -> Effect {
+    let list = request::multipart(MultipartRequest::Ports(PortNo::ANY));
+    Effect::Send(request::encode(0, list))
 }
 
 /// Time for which the watches must be stable. The groups of a switch follow them a moment later.

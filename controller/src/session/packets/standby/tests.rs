@@ -106,6 +106,19 @@ fn a_new_connection_to_the_switch_asks_for_the_watches_again() {
 }
 
 #[test]
+fn after_an_absence_the_first_candidate_flushes_once_when_its_switch_answers() {
+    let mut node = Node::with(&[translation(7), held(&[])]);
+    node.standby.note_absence();
+    assert_eq!((node.flushes_after(&[]), node.requests), (0, 1));
+    node.standby.stop();
+    assert_eq!((node.flushes_after(&[]), node.requests), (0, 1));
+    node.install(&[]);
+    assert_eq!((node.flushes_after(&[]), node.requests), (0, 2));
+    assert_eq!(node.flushes_after(&[LIVE]), 1);
+    assert_eq!(node.flushes_after(&[0, LIVE]), 0);
+}
+
+#[test]
 fn another_address_in_the_same_zone_keeps_its_connections() {
     let mut node = Node::with(&[translation(7), translation(8), held(&[0x80ea])]);
     assert_eq!(node.flushes_after(&[LIVE]), 1);
