@@ -375,11 +375,11 @@ priorities! {
     }
     "resolved" {
         OF_OTHER_ROUTER     120 "continues with the MAC of an address that another router has or translates";
-        ASSUMED_STALE       115 "like STALE, but continues with a configured MAC";
         CONFIRMED           112 "continues with a learned MAC that was confirmed lately";
         STALE_FLOATING      111 "like STALE, with a floating address as the sender";
-        STALE               110 "continues with any other learned MAC, and asks for it again";
+        STALE               110 "asks again for any other learned MAC";
         ASSUMED             105 "continues with a configured MAC";
+        ASKED_AGAIN         103 "continues with the learned MAC after that request";
         UNRESOLVED_FLOATING 101 "like UNRESOLVED, with a floating address as the sender";
         UNRESOLVED          100 "asks the controller for an ARP or ND request";
     }

@@ -29,6 +29,8 @@ pub const BALANCER_SET: u8 = 3;
 pub const NEIGHBOURS: u8 = 4;
 /// Value of [`NEIGHBOURS`] in place of 0, if the neighbour has confirmed its MAC lately.
 pub(crate) const CONFIRMED: u32 = 1 << 31;
+/// Value of [`NEIGHBOURS`] in place of 0, once a request has asked the neighbour again.
+pub(crate) const ASKED_AGAIN: u32 = 1 << 30;
 /// Register with the same key as [`NEIGHBOURS`], which no learned flow changes.
 pub(crate) const NEIGHBOURS_SWITCH: u8 = 5;
 /// Register with a packet's route table: the key of the first port with that table. 0 is the main

@@ -11,7 +11,8 @@
 //!   lr_in_arp_resolve   next hop without a port: reg4 := switch
 //!           ├─▶ neighbour   learned flows      eth_dst := MAC; reg4 := confirmed, or 0
 //!           └─▶ resolved    reg4 = confirmed   on
-//!                           reg4 = 0           on, and the controller turns a copy into a request
+//!                           reg4 = 0           the controller turns a copy into a request; then on,
+//!                                              with a configured MAC if there is one
 //!                           else               the controller sends a request, and holds the packet
 //! ```
 //!
@@ -110,27 +111,11 @@ pub(super) fn assume(
     let Some(keys) = Keys::of(reader, port, router_port) else {
         return;
     };
-    let connected = reader
-        .read(cell::Connected(port))
-        .cloned()
-        .unwrap_or_default();
-    let mut own = connected.iter().copied().chain(router_port.link_scope());
-    let own = own.find(|it| it.contains(&ip));
-    for (scope, receivers) in asking(reader, port, router_port) {
+    for (scope, _) in asking(reader, port, router_port) {
         let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
         let matches = towards(keys.router, ip.into());
-        let request = own.map(|it| request(keys, receivers, (router_port.mac, it.addr())));
-        let mut add = draft.physical_flows(&scope);
-        if let Some(confirm) = request.as_ref().and_then(confirmation) {
-            let actions = [&[confirm], &actions[..]].concat();
-            add(
-                table::RESOLVED,
-                priority::ASSUMED_STALE,
-                stale(matches.clone()),
-                actions,
-            );
-        }
-        add(table::RESOLVED, priority::ASSUMED, matches, actions);
+        let flow = physical_flow(table::RESOLVED, priority::ASSUMED, matches, actions);
+        draft.physical(&scope, flow);
     }
 }
 
@@ -208,13 +193,13 @@ pub(super) fn look_up(
         // Do not ask for the router's own address. Packets to it that get this far are dropped.
         let itself = towards(keys.router, own.addr().into());
         add(resolve, priority::HOP_ITSELF, itself, Vec::new());
-        let known = matches().exact(asked, register::CONFIRMED);
-        add(
-            table::RESOLVED,
-            priority::CONFIRMED,
-            known,
-            vec![to_egress()],
-        );
+        for (priority, state) in [
+            (priority::CONFIRMED, register::CONFIRMED),
+            (priority::ASKED_AGAIN, register::ASKED_AGAIN),
+        ] {
+            let known = matches().exact(asked, state);
+            add(table::RESOLVED, priority, known, vec![to_egress()]);
+        }
         let request = request(keys, receivers, (router_port.mac, own.addr()));
         let priorities = [priority::STALE, priority::UNRESOLVED];
         ask(draft, &here, priorities, matches(), &request);
@@ -268,18 +253,16 @@ fn ask(
     let (Some(confirm), Ok(resolve)) = (confirmation(request), request.action()) else {
         return;
     };
-    let learned = stale(packets.clone());
+    let state = Field::Reg(register::NEIGHBOURS);
+    let stale = packets.clone().exact(state, 0u8);
+    let noted = OfAction::set(state, register::ASKED_AGAIN);
+    let again = vec![confirm, noted, resubmit(table::RESOLVED)];
     for flow in [
-        physical_flow(table::RESOLVED, known, learned, vec![confirm, to_egress()]),
+        physical_flow(table::RESOLVED, known, stale, again),
         physical_flow(table::RESOLVED, unknown, packets, vec![resolve]),
     ] {
         draft.physical(here, flow);
     }
-}
-
-/// Limits a match to the packets with a learned MAC that is not confirmed.
-fn stale(packets: Match) -> Match {
-    packets.exact(Field::Reg(register::NEIGHBOURS), 0u8)
 }
 
 /// Returns the action that turns a copy of the packet into a request. Encoding fails only for much
