@@ -11,7 +11,6 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use ipnet::IpNet;
@@ -197,7 +196,7 @@ async fn with_router(
 ) -> Result<()> {
     lab::run_as(Setting::WithHosts, 3, "", async |lab| {
         let client = Client::start(&lab.fabric).await?.netns;
-        let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
+        let interval = lab::watch_interval();
         let interval = format!("--watch-interval={interval}");
         lab.programs.set_controller_options(&[&interval]);
         for node in lab.fabric.nodes() {

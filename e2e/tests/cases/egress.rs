@@ -10,7 +10,6 @@
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::{try_join, try_join_all};
@@ -126,7 +125,7 @@ async fn with_egress(
     case: impl AsyncFnOnce(&mut Lab, Client, [Arc<Pod>; 3]) -> Result<()>,
 ) -> Result<()> {
     lab::run_as(Setting::WithHosts, 3, "", async |lab| {
-        let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
+        let interval = lab::watch_interval();
         let interval = format!("--watch-interval={interval}");
         lab.programs
             .set_controller_options(&[&interval, "--egress-exception=fd00::10/128"]);

@@ -48,9 +48,7 @@ fn rows() -> String {
     text += &pod("inner", "a", "n3", "0a:00:00:00:83:02 10.83.0.2 fd83::2");
     text += &pod("inner", "b", "n2", "0a:00:00:00:83:03 10.83.0.3 fd83::3");
     text += &pod("other", "c", "n3", "0a:00:00:00:84:02 10.84.0.2");
-    let interval = scaled(std::time::Duration::from_secs(1))
-        .as_millis()
-        .min(10_000);
+    let interval = lab::watch_interval();
     text + &format!(
         "lsp-add outer ln\nlsp-set-type ln localnet\nlsp-set-addresses ln unknown\n\
          lsp-set-options ln network_name=physnet1\n\

@@ -9,7 +9,6 @@
 
 use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use weft_fabric::internal::{
@@ -243,7 +242,7 @@ async fn add_group(lab: &Lab, name: &str, addresses: &[&str], nodes: &[&str]) ->
         members.push(format!("@{node}"));
     }
     let (members, addresses) = (members.join(","), addresses.join(","));
-    let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
+    let interval = lab::watch_interval();
     write!(
         commands,
         "create HA_Chassis_Group name={name} ha_chassis={members}"

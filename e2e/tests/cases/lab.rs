@@ -388,6 +388,11 @@ fn warnings(log: &str) -> String {
         .join("\n")
 }
 
+/// Returns an interval of watches in milliseconds, at which a busy machine raises no false alarm.
+pub(super) fn watch_interval() -> u128 {
+    scaled(Duration::from_secs(1)).as_millis().min(10_000)
+}
+
 /// Runs a script in a network namespace, and returns its output. Any failed command is an error.
 pub(super) fn sh(netns: &Netns, script: &str) -> anyhow::Result<String> {
     let output = netns.run(|| Command::new("sh").args(["-ec", script]).output())??;

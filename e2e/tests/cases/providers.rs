@@ -8,7 +8,6 @@
 //! ```
 
 use std::net::{IpAddr, UdpSocket};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use weft_cni::netns::Netns;
@@ -203,7 +202,7 @@ pub(super) async fn only_the_machine_of_an_external_port_reaches_a_localport() -
             "{} 10.81.0.50 fd81::50",
             segment.host("host0").await?.mac
         ));
-        let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
+        let interval = lab::watch_interval();
         lab.nbctl(&format!(
             "lsp-add outer metal\nlsp-set-type metal external\nlsp-set-addresses metal {own}
             --id=@n1 create HA_Chassis chassis_name=n1 priority=1

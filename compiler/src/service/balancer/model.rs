@@ -58,10 +58,15 @@ impl Balancer {
     /// Returns each endpoint's address, with each address that is the source of hairpins to it.
     pub(crate) fn hairpins(&self) -> BTreeSet<(IpAddr, IpAddr)> {
         let pairs = self.addresses.iter().flat_map(|it| {
-            let hairpin = self.hairpin_for(it.vip.address).unwrap_or(it.vip.address);
+            let hairpin = self.hairpin_source(it.vip.address);
             it.endpoints.iter().map(move |it| (it.address, hairpin))
         });
         pairs.collect()
+    }
+
+    /// Returns the source of the hairpins through a virtual address.
+    pub(crate) fn hairpin_source(&self, address: IpAddr) -> IpAddr {
+        self.hairpin_for(address).unwrap_or(address)
     }
 
     /// Returns the configured hairpin address with the family of `address`.

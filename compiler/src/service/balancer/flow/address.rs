@@ -132,7 +132,7 @@ impl AddressUnit<'_> {
     /// flows match no port, because the later fragments of a datagram have none.
     fn track(&self, draft: &mut Draft) {
         let address = self.address.vip.address;
-        let hairpin = self.balancer.hairpin_for(address).unwrap_or(address);
+        let hairpin = self.balancer.hairpin_source(address);
         let covering = self.network_row.filter(|row| {
             let is_inside = row.networks.iter().any(|it| it.contains(&address));
             is_inside && row.hairpin_for(address) == Some(hairpin)
