@@ -178,6 +178,7 @@ const FAULTS: &[Case] = cases![
 
 const CROWD: &[Case] = cases![
     install::every_node_becomes_ready,
+    faults::after_a_leader_crash_every_pair_of_pods_is_connected,
     speed::two_hundred_pods_at_once,
 ];
 

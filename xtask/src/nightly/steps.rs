@@ -21,6 +21,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("random", "make e2e-kernel WEFT_CASES=random,policy_model,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
     ("robustness", "make e2e-kernel WEFT_CASES=robustness WEFT_SEED=$EPOCHSECONDS"),
     ("huge", "make e2e-kernel WEFT_CASES=huge"),
+    ("slow", "make e2e-kernel WEFT_CASES=slow"),
     ("browser", "make e2e-kernel WEFT_CASES=browser"),
     ("guest", "make e2e-kernel WEFT_CASES=guest"),
     ("neutron", "make e2e-neutron"),

@@ -10,6 +10,17 @@ use crate::cluster::{Cluster, eventually};
 use crate::program::tell;
 
 pub(crate) fn a_leader_crash_while_pods_start_affects_no_pod(cluster: &Cluster) -> Result<()> {
+    crash_leader(cluster, 1)
+}
+
+pub(crate) fn after_a_leader_crash_every_pair_of_pods_is_connected(
+    cluster: &Cluster,
+) -> Result<()> {
+    crash_leader(cluster, EACH)
+}
+
+/// Afterwards, this many `clients` of each namespace must reach all pods.
+fn crash_leader(cluster: &Cluster, clients: usize) -> Result<()> {
     let mut manifests = String::new();
     for namespace in MANY {
         write!(
@@ -71,14 +82,14 @@ spec:
         "pod created → ready, during a leader crash: {times}"
     ));
     configure(cluster, "datapath", "netdev")?;
-    all_pods_reach_each_other(cluster)?;
+    all_pods_are_reached(cluster, clients)?;
     let namespaces = MANY.join(" ");
     cluster
         .kubectl(&format!("delete namespace {namespaces}"))
         .map(drop)
 }
 
-fn all_pods_reach_each_other(cluster: &Cluster) -> Result<()> {
+fn all_pods_are_reached(cluster: &Cluster, clients: usize) -> Result<()> {
     let list = "get pods -A -l app=many -o jsonpath={range.items[*]}{.metadata.namespace}/{.metadata.name}/{.status.podIP};{end}";
     let list = cluster.kubectl(list)?;
     let pods: Vec<Vec<&str>> = list
@@ -102,7 +113,7 @@ traceroute -n -f 30 -m 30 -q 1 -w 60 {address} | grep -q ' ms' || echo no ICMP e
         )?;
     }
     let test = |pods: &[Vec<&str>]| {
-        for pod in pods {
+        for pod in pods.iter().take(clients) {
             let errors = cluster.in_pod(pod[0], pod[1], &script)?;
             ensure!(errors.is_empty(), "{pod:?}: {errors}");
         }
