@@ -535,7 +535,7 @@ impl Session {
                 if let Some(disturbed) = disturbance::reports_change(&reply.body) {
                     self.disturbed |= disturbed;
                 } else if let MultipartReply::Ports(ports) = &reply.body {
-                    self.packets.standby.observe(ports, now);
+                    self.packets.standby.listed(ports, now);
                 } else if let Phase::Reading(reading) = &mut self.phase {
                     self.answered = now;
                     let ledgers = (&mut self.flows, &mut self.groups, &mut self.meters);

@@ -33,6 +33,11 @@ impl Absences {
         }
     }
 
+    /// Returns whether a candidate's absence was reported, and lasts.
+    pub(super) fn contains(&self, node: &NodeName) -> bool {
+        self.0.get(node) == Some(&None)
+    }
+
     /// Returns the time at which the next candidate is absent.
     pub(super) fn due_at(&self) -> Option<Instant> {
         self.0.values().flatten().min().copied()

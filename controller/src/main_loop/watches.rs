@@ -89,7 +89,10 @@ impl Main {
             tasks
                 .instructions
                 .leave(|it| (it.watches, it.mirrors) = lists);
-            tasks.has_watches = true;
+            // The node may have been another replica's when its absence began.
+            if !std::mem::replace(&mut tasks.has_watches, true) && self.absences.contains(node) {
+                tasks.flows.leave(|it| it.was_absent = true);
+            }
         }
     }
 }

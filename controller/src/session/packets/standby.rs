@@ -61,16 +61,22 @@ impl Standby {
         self.absence.get_or_insert(Absence::Noted);
     }
 
+    /// Takes the reply to a request for the ports. Unlike a report of a change, which may have
+    /// waited in the network, it shows that the connection works.
+    pub(in crate::session) fn listed(&mut self, ports: &[PortDesc], now: Instant) {
+        if self.absence.take_if(|it| *it == Absence::Calling).is_some() {
+            let all = Vec::from_iter(self.translations.values().map(|it| self.widened(it)));
+            self.flushes.extend(all);
+        }
+        self.observe(ports, now);
+    }
+
     /// Notes the state of ports that the switch has listed or changed.
     pub(in crate::session) fn observe<'a>(
         &mut self,
         ports: impl IntoIterator<Item = &'a PortDesc>,
         now: Instant,
     ) {
-        if self.absence.take_if(|it| *it == Absence::Calling).is_some() {
-            let all = Vec::from_iter(self.translations.values().map(|it| self.widened(it)));
-            self.flushes.extend(all);
-        }
         for port in ports {
             let Some(number) = port.port.to_u16() else {
                 continue;

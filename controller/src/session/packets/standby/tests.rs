@@ -110,12 +110,16 @@ fn after_an_absence_the_first_candidate_flushes_once_when_its_switch_answers() {
     let mut node = Node::with(&[translation(7), held(&[])]);
     node.standby.note_absence();
     assert_eq!((node.flushes_after(&[]), node.requests), (0, 1));
+    // The switch has sent this report before it closed the connection.
+    assert_eq!(node.flushes_after(&[0]), 0);
     node.standby.stop();
     assert_eq!((node.flushes_after(&[]), node.requests), (0, 1));
     node.install(&[]);
     assert_eq!((node.flushes_after(&[]), node.requests), (0, 2));
-    assert_eq!(node.flushes_after(&[LIVE]), 1);
-    assert_eq!(node.flushes_after(&[0, LIVE]), 0);
+    for flushes in [1, 0] {
+        node.standby.listed(&[], node.now);
+        assert_eq!(node.flushes_after(&[]), flushes);
+    }
 }
 
 #[test]
