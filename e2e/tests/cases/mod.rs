@@ -299,7 +299,7 @@ cases! {
     large_policies::huge_policies_hold_and_affect_only_their_own_pods.heavy("huge").more_seconds(180),
     large_policies::huge_sets_and_lists_of_acls_lose_no_denial.heavy("huge").more_seconds(180),
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts.heavy("random").more_seconds(180),
-    policy_model::random_policies_have_the_same_effect_without_identities.heavy("slow"),
+    policy_model::random_policies_have_the_same_effect_without_identities.heavy("random"),
     preview::a_preview_of_random_changes_agrees_with_real_packets,
     preview::the_policies_that_a_trace_prints_allow_only_its_connection,
     suggestions::suggested_policies_keep_the_recorded_connections_and_deny_all_others,

@@ -18,7 +18,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("host", "make cases"),
     ("test-in-guest", "make test-kernel"),
     ("oldest-kernel", "make e2e-kernel WEFT_CASES=datapath VM=--qemu"),
-    ("random", "make e2e-kernel WEFT_CASES=random,policy_model,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
+    ("random", "make e2e-kernel WEFT_CASES=random,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
     ("robustness", "make e2e-kernel WEFT_CASES=robustness WEFT_SEED=$EPOCHSECONDS"),
     ("huge", "make e2e-kernel WEFT_CASES=huge"),
     ("slow", "make e2e-kernel WEFT_CASES=slow"),
