@@ -81,6 +81,7 @@ async fn time_until(is_done: impl AsyncFn() -> Result<bool>) -> Result<Duration>
     Ok(begin.elapsed())
 }
 
+/// Returns a Service with an endpoint, without which its address gets no route.
 fn service(name: &str, address: Ipv4Addr) -> String {
     format!(
         "---
@@ -88,6 +89,13 @@ apiVersion: v1
 kind: Service
 metadata: {{name: {name}}}
 spec: {{type: LoadBalancer, loadBalancerIP: {address}, ports: [{{port: 80}}]}}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {{name: {name}, labels: {{kubernetes.io/service-name: {name}}}}}
+addressType: IPv4
+ports: [{{port: 80}}]
+endpoints: [{{addresses: [172.30.0.210]}}]
 "
     )
 }
