@@ -178,8 +178,10 @@ const FAULTS: &[Case] = cases![
 
 const CROWD: &[Case] = cases![
     install::every_node_becomes_ready,
-    faults::after_a_leader_crash_every_pair_of_pods_is_connected,
     speed::two_hundred_pods_at_once,
+    // The userspace datapath loses the first tunnel packet to each node, so this comes first.
+    shop::pods_on_all_nodes_reach_each_other,
+    faults::after_a_leader_crash_every_pair_of_pods_is_connected,
 ];
 
 const UPGRADE: &[Case] = cases![
