@@ -14,6 +14,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{BuildHasher as _, Hash, Hasher};
+use std::ops::Range;
 
 use bytes::Bytes;
 use rustc_hash::FxBuildHasher;
@@ -21,9 +22,10 @@ use rustc_hash::FxBuildHasher;
 use crate::error::EncodeError;
 use crate::flow::{Flow, FlowKey};
 use crate::flow_mod::{FlowCommand, FlowMod};
-use crate::header::HEADER_LENGTH;
+use crate::header::{HEADER_LENGTH, nested};
 use crate::matches::Match;
-use crate::wire::Reader;
+use crate::message::kind;
+use crate::wire::{Reader, Writer};
 
 /// A canonical flow as the OFPT_FLOW_MOD message that adds or replaces it, with transaction ID 0.
 #[derive(Clone)]
@@ -43,27 +45,85 @@ pub struct EncodedKey {
     hash: u32,
 }
 
+/// Flows that are encoded into one buffer, to be stored together.
+#[derive(Debug, Default)]
+pub struct FlowBatch {
+    bytes: Vec<u8>,
+    /// The place of each message in `bytes`.
+    places: Vec<Range<usize>>,
+}
+
+impl FlowBatch {
+    /// Encodes a flow in its canonical form.
+    ///
+    /// # Errors
+    /// See [`Flow::add`]. The batch is then unchanged.
+    pub fn push(&mut self, flow: Flow) -> Result<(), EncodeError> {
+        let add = FlowMod {
+            flow: flow.canonical(),
+            ..FlowMod::new(FlowCommand::Add)
+        };
+        let start = self.bytes.len();
+        self.bytes.reserve(USUAL_LENGTH);
+        let message = |writer: &mut Writer| nested(writer, kind::FLOW_MOD, 0, |it| add.encode(it));
+        Writer::append_to(&mut self.bytes, message).inspect_err(|_| self.bytes.truncate(start))?;
+        self.places.push(start..self.bytes.len());
+        Ok(())
+    }
+
+    /// Returns the messages that add the flows, in their order.
+    pub fn messages(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        (0..self.places.len()).map(|position| self.message(position))
+    }
+
+    /// Returns the flows at these positions. Several share an allocation, which stays as long as
+    /// one of them does. So it holds at most [`SHARING_MAX`] flows.
+    ///
+    /// # Panics
+    /// If the batch has no such position.
+    #[must_use]
+    pub fn store(&self, positions: &[usize]) -> Vec<EncodedFlow> {
+        let mut flows = Vec::with_capacity(positions.len());
+        for positions in positions.chunks(SHARING_MAX) {
+            let messages = || positions.iter().map(|position| self.message(*position));
+            let mut block = Vec::with_capacity(messages().map(<[u8]>::len).sum());
+            messages().for_each(|message| block.extend_from_slice(message));
+            let mut block = Bytes::from(block);
+            flows.extend(messages().map(|it| EncodedFlow::of_message(block.split_to(it.len()))));
+        }
+        flows
+    }
+
+    fn message(&self, position: usize) -> &[u8] {
+        let place = self.places.get(position).cloned();
+        let message = place.and_then(|place| self.bytes.get(place));
+        message.expect("the batch has this position")
+    }
+}
+
 impl EncodedFlow {
     /// Encodes the flow in its canonical form.
     ///
     /// # Errors
     /// See [`Flow::add`].
     pub fn new(flow: Flow) -> Result<EncodedFlow, EncodeError> {
-        let encoded = FlowMod {
-            flow: flow.canonical(),
-            ..FlowMod::new(FlowCommand::Add)
-        }
-        .message(0)?;
+        let mut batch = FlowBatch::default();
+        batch.push(flow)?;
         // Copied, because the encoder's buffer has spare capacity that would stay allocated.
-        let add = Bytes::copy_from_slice(&encoded);
+        Ok(EncodedFlow::of_message(Bytes::copy_from_slice(
+            &batch.bytes,
+        )))
+    }
+
+    fn of_message(add: Bytes) -> EncodedFlow {
         let end = key_end(&add).unwrap_or(add.len());
         let hash = FxBuildHasher.hash_one(add.get(KEY_START..end));
         let [a, b, c, d, ..] = hash.to_le_bytes();
-        Ok(EncodedFlow(EncodedKey {
+        EncodedFlow(EncodedKey {
             add,
             end: u16::try_from(end).unwrap_or(u16::MAX),
             hash: u32::from_le_bytes([a, b, c, d]),
-        }))
+        })
     }
 
     /// Returns the message that adds the flow.
@@ -212,6 +272,10 @@ fn key_end(add: &[u8]) -> Option<usize> {
         .filter(|end| *end <= add.len())
 }
 
+/// Most flows in one allocation.
+const SHARING_MAX: usize = 16;
+/// Enough bytes for nearly any flow.
+const USUAL_LENGTH: usize = 512;
 const KEY_START: usize = HEADER_LENGTH.saturating_add(16);
 const MATCH_START: usize = HEADER_LENGTH.saturating_add(40);
 
@@ -239,6 +303,29 @@ mod tests {
             );
             assert_eq!(encoded.add(), &flow.add().unwrap());
         }
+    }
+
+    #[test]
+    fn flows_of_a_batch_equal_those_that_are_encoded_alone() {
+        let flow = |port| {
+            format!("table=3,tcp,tp_dst={port} actions=drop")
+                .parse::<Flow>()
+                .unwrap()
+        };
+        let too_long = Flow {
+            actions: vec![crate::Action::Group(1); 10_000],
+            ..flow(0)
+        };
+        let mut batch = FlowBatch::default();
+        for port in 0..50 {
+            batch.push(flow(port)).unwrap();
+            batch.push(too_long.clone()).unwrap_err();
+        }
+        let positions = Vec::from_iter((0..50).step_by(2));
+        let alone = positions
+            .iter()
+            .map(|it| EncodedFlow::new(flow(*it)).unwrap());
+        assert_eq!(batch.store(&positions), Vec::from_iter(alone));
     }
 
     #[test]

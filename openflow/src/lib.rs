@@ -123,6 +123,7 @@ pub mod internal {
     pub use crate::bundle::append_bundled;
     #[cfg(feature = "io")]
     pub use crate::connection::undecoded::receive_undecoded;
+    pub use crate::encoded::FlowBatch;
     pub use crate::multipart::listing::{Listed, Listing};
     pub use crate::multipart::statistics::{PortStats, Statistics};
 }

@@ -65,8 +65,8 @@ impl Compiler {
     pub fn subject_of_group(&self, id: u32) -> Option<Subject> {
         let mut units = self.engine().units();
         let (unit, _) = units.find(|(_, unit)| {
-            let mut groups = unit.groups.iter();
-            groups.any(|(_, group)| group.id == id)
+            let mut groups = unit.parts.iter().flat_map(|(_, it)| &it.groups);
+            groups.any(|group| group.id == id)
         })?;
         Some(self.subject(unit))
     }

@@ -19,6 +19,7 @@ use crate::network::node::NodeName;
 use crate::pipeline::meter;
 
 mod apply;
+pub(crate) mod builder;
 pub(crate) mod change;
 pub(crate) mod generation;
 pub(crate) mod layer;
@@ -35,10 +36,33 @@ pub use node_state::NodeState;
 #[derive(PartialEq, Eq, Debug)]
 pub struct CompiledFlow {
     encoded: EncodedFlow,
+    traits: Traits,
+}
+
+/// Facts about a flow's actions that are needed without decoding it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Traits {
     /// The meter that limits its packets, or those that it sends to the controller.
     meter: Option<NonZeroU32>,
     translates: bool,
     is_conjunctive: bool,
+}
+
+impl Traits {
+    fn of(flow: &Flow) -> Traits {
+        let mut meters = flow.actions.iter().filter_map(|action| match action {
+            Action::Controller(controller) => controller.meter,
+            Action::Meter(meter) => Some(*meter),
+            _ => None,
+        });
+        let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
+        let counts = |action: &Action| matches!(action, Action::Conjunction { .. });
+        Traits {
+            meter: meters.next().and_then(NonZeroU32::new),
+            translates: flow.actions.iter().any(commits),
+            is_conjunctive: !flow.actions.is_empty() && flow.actions.iter().all(counts),
+        }
+    }
 }
 
 impl CompiledFlow {
@@ -47,22 +71,9 @@ impl CompiledFlow {
     /// # Errors
     /// Those of [`Flow::add`].
     pub fn new(flow: Flow) -> Result<CompiledFlow, EncodeError> {
-        let mut meters = flow.actions.iter().filter_map(|action| match action {
-            Action::Controller(controller) => controller.meter,
-            Action::Meter(meter) => Some(*meter),
-            _ => None,
-        });
-        let meter = meters.next().and_then(NonZeroU32::new);
-        let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
-        let translates = flow.actions.iter().any(commits);
-        let counts = |action: &Action| matches!(action, Action::Conjunction { .. });
-        let is_conjunctive = !flow.actions.is_empty() && flow.actions.iter().all(counts);
-        let encoded = EncodedFlow::new(flow)?;
         Ok(CompiledFlow {
-            encoded,
-            meter,
-            translates,
-            is_conjunctive,
+            traits: Traits::of(&flow),
+            encoded: EncodedFlow::new(flow)?,
         })
     }
 
@@ -81,21 +92,21 @@ impl CompiledFlow {
     /// Number of the meter that the flow uses. `None` if it uses none.
     #[must_use]
     pub fn meter(&self) -> Option<u32> {
-        self.meter.map(NonZeroU32::get)
+        self.traits.meter.map(NonZeroU32::get)
     }
 
     /// Returns whether the flow can create connections in connection tracking. These keep their
     /// translation until they end.
     #[must_use]
     pub fn translates(&self) -> bool {
-        self.translates
+        self.traits.translates
     }
 
     /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive
     /// matches.
     #[must_use]
     pub fn is_conjunctive(&self) -> bool {
-        self.is_conjunctive
+        self.traits.is_conjunctive
     }
 
     /// Returns whether the flow may be in a layer. Two kinds may not, because a node looks for them
@@ -103,7 +114,7 @@ impl CompiledFlow {
     /// (`compilation/generation.rs`).
     pub(crate) fn is_shareable(&self) -> bool {
         let fits = BundleAdd::check_length(self.add()).is_ok();
-        fits && !self.is_conjunctive && !generation::counts(self)
+        fits && !self.is_conjunctive() && !generation::counts(self)
     }
 
     /// Decodes the flow, in the same canonical form as the flows of a dump.

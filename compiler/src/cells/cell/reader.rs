@@ -114,8 +114,8 @@ impl<'a> Reader<'a> {
         self.program_mut().units_compiled += 1;
     }
 
-    /// Counts a flow that is encoded.
-    pub(crate) fn count_encoded(&mut self) {
-        self.program_mut().flows_encoded += 1;
+    /// Counts flows that are encoded.
+    pub(crate) fn count_encoded(&mut self, flows: usize) {
+        self.program_mut().flows_encoded += flows;
     }
 }

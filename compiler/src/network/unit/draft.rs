@@ -17,7 +17,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use openflow_rs::{Action as OfAction, CtFlush, Field, Flow, Group, PortNo, Subfield};
-use rustc_hash::FxHashMap;
 use weft_expr::{Action, Expr, NatSide, Pipeline};
 
 use super::tunnel_entry::measured;
@@ -25,8 +24,9 @@ use crate::cells::cell::{self, Contribution, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::network::node::NodeName;
 use crate::network::topology::residence::{homes, residence, zone_of};
+use crate::output::compilation::CompiledGroup;
+use crate::output::compilation::builder::UnitBuilder;
 use crate::output::compilation::unit::CompiledUnit;
-use crate::output::compilation::{CompiledFlow, CompiledGroup};
 use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Names, Owner, Scope};
 use crate::output::lowering;
@@ -224,53 +224,45 @@ impl Draft {
 
     /// Lowers and encodes everything. `None` if there are no flows and groups.
     pub(super) fn finish(self, reader: &mut Reader<'_>) -> Option<Arc<CompiledUnit>> {
-        let empty = CompiledUnit::default();
         let old = reader.before::<cell::CompiledUnit>();
-        let old = old.map_or(&empty, |old| old);
         let mut finish = Finish {
-            known: old
-                .flows
-                .iter()
-                .map(|(_, flow)| (flow.add().clone(), Arc::clone(flow)))
-                .collect(),
-            known_groups: &old.groups,
             owner: self.owner,
             name: self.name,
-            unit: CompiledUnit::default(),
+            builder: UnitBuilder::new(old.map(Arc::as_ref)),
+            logical: Vec::new(),
             has_remote_flows: false,
         };
         let index = &mut reader.program_mut().units;
         let mut keys = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.key_of(flow)));
         keys.sort_unstable();
         keys.dedup();
-        finish.unit.trace_keys = keys.into();
         for (flow, target) in self.flows {
             finish.logical(reader, flow, &target);
         }
         if reader.options().keeps_logical_flows {
-            finish.unit.logical.extend(self.described);
+            finish.logical.extend(self.described);
         }
         for (scope, flow) in self.physical {
-            finish.flow(reader, scope, flow);
+            finish.flow(reader, &scope, flow);
         }
         for (scope, group, connections) in self.groups {
-            finish.group(reader, scope, group, connections);
+            finish.group(reader, &scope, group, connections);
         }
-        let directives = self.directives.into_iter();
-        let directives = directives
-            .filter(|(scope, _)| !finish.skips(reader, scope))
-            .collect();
-        finish.unit.directives = directives;
-        // Most units have few flows, and there are very many units.
-        finish.unit.flows.shrink_to_fit();
-        finish.unit.groups.shrink_to_fit();
-        let unit = &finish.unit;
-        let is_empty = unit.flows.is_empty()
-            && unit.groups.is_empty()
-            && unit.logical.is_empty()
-            && unit.directives.is_empty();
+        for (scope, directive) in self.directives {
+            if !finish.skips(reader, &scope) {
+                finish.builder.directive(&scope, directive);
+            }
+        }
+        let (unit, encoded) = finish.builder.finish();
+        reader.count_encoded(encoded);
+        let unit = CompiledUnit {
+            logical: finish.logical.into(),
+            trace_keys: keys.as_slice().into(),
+            ..unit
+        };
+        let is_empty = unit.parts.is_empty() && unit.logical.is_empty();
         // Traces follow packets to remote nodes too, and find only units that exist.
-        (!is_empty || finish.has_remote_flows).then(|| Arc::new(finish.unit))
+        (!is_empty || finish.has_remote_flows).then(|| Arc::new(unit))
     }
 }
 
@@ -287,13 +279,10 @@ fn confine(reader: &mut Reader<'_>, flow: &mut LogicalFlow) {
 
 /// The state of lowering and encoding one draft.
 struct Finish<'a> {
-    /// Encoded flows of the unit's previous and current version, by their bytes. Equal flows reuse
-    /// the same `Arc`, so that later steps can compare them by pointer.
-    known: FxHashMap<bytes::Bytes, Arc<CompiledFlow>>,
-    known_groups: &'a [(Scope, Arc<CompiledGroup>)],
     owner: Option<Owner>,
     name: String,
-    unit: CompiledUnit,
+    builder: UnitBuilder<'a>,
+    logical: Vec<LogicalFlow>,
     /// True if flows were left out, because only a node of another controller needs them.
     has_remote_flows: bool,
 }
@@ -304,7 +293,7 @@ impl Finish<'_> {
         confine(reader, &mut flow);
         let is_shown = reader.options().keeps_logical_flows;
         let stays_in_scope = match target {
-            Target::Nothing => return self.unit.logical.extend(is_shown.then_some(flow)),
+            Target::Nothing => return self.logical.extend(is_shown.then_some(flow)),
             Target::Any | Target::Group(_) | Target::Controller(_) | Target::After(_) => true,
             Target::OutputTo(node) | Target::ForwardTo(node) | Target::FoundOn(node) => {
                 matches!(&flow.scope, Scope::At(only) if only == node)
@@ -324,22 +313,22 @@ impl Finish<'_> {
         let conjunctions = lowered.conjunctions;
         for mut lowered in lowered.flows {
             super::echo_reply::divert(&flow.actions, &mut lowered.actions);
-            let first = self.unit.flows.len();
+            let before = self.builder.flow_count();
             let number = number_of(&lowered);
             match target {
                 Target::Any | Target::Group(_) | Target::Nothing => {
-                    self.flow(reader, flow.scope.clone(), lowered);
+                    self.flow(reader, &flow.scope, lowered);
                 }
                 Target::Controller(actions) => {
                     let actions = actions.clone();
-                    self.flow(reader, flow.scope.clone(), Flow { actions, ..lowered });
+                    self.flow(reader, &flow.scope, Flow { actions, ..lowered });
                 }
                 Target::After(first) => {
                     // The clauses of a conjunctive match have no other actions.
                     if !matches!(lowered.actions[..], [OfAction::Conjunction { .. }]) {
                         lowered.actions.splice(..0, first.iter().cloned());
                     }
-                    self.flow(reader, flow.scope.clone(), lowered);
+                    self.flow(reader, &flow.scope, lowered);
                 }
                 Target::OutputTo(node) | Target::FoundOn(node) => {
                     if let Some(scope) = far(&flow.scope, node)
@@ -355,29 +344,26 @@ impl Finish<'_> {
                                 Datapath::Every(_) => tunnel_to(address),
                             });
                         }
-                        self.flow(reader, scope, far);
+                        self.flow(reader, &scope, far);
                     }
-                    self.flow(reader, Scope::At(node.clone()), lowered);
+                    self.flow(reader, &Scope::At(node.clone()), lowered);
                 }
                 Target::ForwardTo(node) => {
                     let mut here = lowered.clone();
                     here.actions = continue_in_egress();
-                    self.flow(reader, Scope::At(node.clone()), here);
+                    self.flow(reader, &Scope::At(node.clone()), here);
                     if let Some(scope) = far(&flow.scope, node) {
-                        self.flow(reader, scope, lowered);
+                        self.flow(reader, &scope, lowered);
                     }
                 }
             }
             let mut conjunctions = conjunctions.iter();
             if let Some(conjunction) = conjunctions.find(|known| Some(known.number) == number) {
-                let indices = first..self.unit.flows.len();
-                self.unit
-                    .conjunctions
-                    .extend(indices.map(|index| (index, *conjunction)));
+                self.builder.mark_conjunctive(before, *conjunction);
             }
         }
         if reader.options().keeps_logical_flows {
-            self.unit.logical.push(flow);
+            self.logical.push(flow);
         }
     }
 
@@ -388,35 +374,24 @@ impl Finish<'_> {
         is_remote
     }
 
-    fn flow(&mut self, reader: &mut Reader<'_>, scope: Scope, mut flow: Flow) {
-        if self.skips(reader, &scope) {
+    fn flow(&mut self, reader: &mut Reader<'_>, scope: &Scope, mut flow: Flow) {
+        if self.skips(reader, scope) {
             return;
         }
         encryption::divert(&mut flow.actions, || reader.is(cell::SendsEncrypted));
-        match CompiledFlow::new(flow) {
-            Ok(flow) => {
-                let known = self.known.entry(flow.add().clone());
-                let flow = known.or_insert_with(|| {
-                    reader.count_encoded();
-                    Arc::new(flow)
-                });
-                let mut recent = self.unit.flows.iter().rev().take(RECENT_SCOPES);
-                let shared = recent.find(|(known, _)| **known == scope);
-                let scope = shared.map_or_else(|| Arc::new(scope), |(it, _)| Arc::clone(it));
-                self.unit.flows.push((scope, Arc::clone(flow)));
-            }
-            Err(error) => self.report(reader, error.to_string()),
+        if let Err(error) = self.builder.flow(scope, flow) {
+            self.report(reader, error.to_string());
         }
     }
 
     fn group(
         &mut self,
         reader: &mut Reader<'_>,
-        scope: Scope,
+        scope: &Scope,
         mut group: Group,
         connections: Option<CtFlush>,
     ) {
-        if self.skips(reader, &scope) {
+        if self.skips(reader, scope) {
             return;
         }
         if group.id != GroupId::ENCRYPT.get() {
@@ -424,14 +399,12 @@ impl Finish<'_> {
                 encryption::divert(&mut bucket.actions, || reader.is(cell::SendsEncrypted));
             }
         }
-        let group = match CompiledGroup::new(group) {
-            Ok(group) => group.with_connections(connections),
-            Err(error) => return self.report(reader, error.to_string()),
-        };
-        let mut known = self.known_groups.iter();
-        let known = known.find(|(at, old)| *at == scope && **old == group);
-        let group = known.map_or_else(|| Arc::new(group), |(_, old)| Arc::clone(old));
-        self.unit.groups.push((scope, group));
+        match CompiledGroup::new(group) {
+            Ok(group) => self
+                .builder
+                .group(scope, group.with_connections(connections)),
+            Err(error) => self.report(reader, error.to_string()),
+        }
     }
 
     fn report(&self, reader: &mut Reader<'_>, message: String) {
@@ -684,10 +657,6 @@ impl Names for ReaderNames<'_, '_> {
         tunnel_address(self.0, &NodeName::from(node))
     }
 }
-
-/// Number of preceding flows that are searched for an equal scope to share. The search is limited
-/// because some units have thousands of flows.
-const RECENT_SCOPES: usize = 4;
 
 /// The bit of `vlan_tci` that is set if the frame has a tag. A write to `vlan_vid` must include it.
 pub(crate) const VLAN_PRESENT: u16 = 0x1000;

@@ -15,63 +15,58 @@ use crate::cells::cell::{self, Engine, Entry as _, Key, Member, Reader};
 use crate::engine::{Members, Tally};
 use crate::network::node::NodeName;
 use crate::output::compilation::CompiledFlow;
-use crate::output::compilation::unit::{CompiledUnit, Part, PlacedUnit, SharedPart, Unit};
+use crate::output::compilation::unit::{CompiledUnit, Entries, Part, PlacedUnit, SharedPart, Unit};
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::renumber;
 
-/// Groups the flows of a unit by scope, and assigns each group to a layer or to a list of nodes.
+/// Assigns the entries of each scope of a unit to a layer or to a list of nodes.
 pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUnit>> {
     let compiled = reader.read(cell::CompiledUnit(unit)).cloned()?;
-    let mut scopes: Vec<(&Scope, Part)> = Vec::new();
     let number = |identity| reader.read(cell::ConjunctionNumber(identity)).copied();
-    let flows = numbered(&compiled, number);
-    for (scope, flow) in flows.as_deref().unwrap_or(&compiled.flows) {
-        part_of(&mut scopes, scope).flows.push(Arc::clone(flow));
-    }
-    for (scope, group) in &compiled.groups {
-        part_of(&mut scopes, scope).groups.push(Arc::clone(group));
-    }
-    for (scope, directive) in &compiled.directives {
-        part_of(&mut scopes, scope)
-            .directives
-            .push(Arc::clone(directive));
-    }
-    let (mut parts, mut shared) = (Vec::new(), Vec::new());
-    for (scope, mut part) in scopes {
-        shared.extend(take_shared(reader, scope, &mut part));
-        if part.flows.is_empty() && part.groups.is_empty() && part.directives.is_empty() {
+    let entries = numbered(&compiled, number);
+    let (mut parts, mut shared) = (Vec::with_capacity(entries.len()), Vec::new());
+    for ((scope, _), mut entries) in compiled.parts.iter().zip(entries) {
+        shared.extend(take_shared(reader, scope, &mut entries));
+        if entries.is_empty() {
             continue;
         }
-        part.nodes = resolve(reader, scope).into_iter().collect();
-        if !part.nodes.is_empty() {
-            parts.push(part.shrunk());
+        let nodes = resolve(reader, scope);
+        if !nodes.is_empty() {
+            parts.push(Part { nodes, entries });
         }
     }
-    parts.shrink_to_fit();
-    let shared = shared.into();
+    let (parts, shared) = (parts.into(), shared.into());
     Some(Arc::new(PlacedUnit { parts, shared }))
 }
 
 /// Returns the nodes of a set, sorted.
 pub(crate) fn nodes_of_layer(reader: &mut Reader<'_>, set: Arc<NodeSet>) -> Arc<[NodeName]> {
-    let nodes = resolve(reader, &Scope::on(Arc::unwrap_or_clone(set)));
-    nodes.into_iter().collect()
+    resolve(reader, &Scope::on(Arc::unwrap_or_clone(set))).into()
 }
 
-/// Moves the flows and groups that can go into a layer out of `part`. `None` if there are none.
-fn take_shared(reader: &mut Reader<'_>, scope: &Scope, part: &mut Part) -> Option<SharedPart> {
+/// Moves the flows and groups that can go into a layer out of `entries`. `None` if there are none.
+fn take_shared(
+    reader: &mut Reader<'_>,
+    scope: &Scope,
+    entries: &mut Arc<Entries>,
+) -> Option<SharedPart> {
     let (layer, except) = match scope {
         Scope::At(_) => return None,
         Scope::Everywhere => (NodeSet::Known, None),
         Scope::On { nodes, except } => (layer_of(reader, nodes)?, except.clone()),
     };
-    let (flows, groups) = (&mut part.flows, &mut part.groups);
-    let flows: Box<[_]> = flows.extract_if(.., |it| it.is_shareable()).collect();
-    let groups = groups.extract_if(.., |it| except.is_none() && it.is_shareable());
+    let (mut own_flows, mut own_groups) = (entries.flows.to_vec(), entries.groups.to_vec());
+    let flows: Box<[_]> = own_flows.extract_if(.., |it| it.is_shareable()).collect();
+    let groups = own_groups.extract_if(.., |it| except.is_none() && it.is_shareable());
     let groups: Box<[_]> = groups.collect();
     if flows.is_empty() && groups.is_empty() {
         return None;
     }
+    *entries = Arc::new(Entries {
+        flows: own_flows.as_slice().into(),
+        groups: own_groups.as_slice().into(),
+        directives: entries.directives.clone(),
+    });
     let layer = Arc::new(layer);
     // Demanded and not read, so that the unit is not placed again when a node joins the layer.
     reader.demand(cell::NodesOfLayer(Arc::clone(&layer)));
@@ -115,46 +110,30 @@ fn name_of_domain(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
     router.unwrap_or(datapath)
 }
 
-fn part_of<'a, 'b>(scopes: &'b mut Vec<(&'a Scope, Part)>, scope: &'a Scope) -> &'b mut Part {
-    let known = scopes.iter().position(|(known, _)| *known == scope);
-    let at = known.unwrap_or_else(|| {
-        scopes.push((scope, Part::default()));
-        scopes.len() - 1
-    });
-    &mut scopes[at].1
-}
-
-/// Gives the conjunctive matches of a unit their final IDs. Lowering uses a provisional ID, which
-/// differs from the assigned one after a collision. Returns `None` if no flow has to change.
-fn numbered(
-    unit: &CompiledUnit,
-    mut number: impl FnMut(Uuid) -> Option<u32>,
-) -> Option<Vec<(Arc<Scope>, Arc<CompiledFlow>)>> {
-    let mut flows = None;
-    for (index, conjunction) in &unit.conjunctions {
-        let (from, Some(to)) = (conjunction.number, number(conjunction.identity)) else {
+/// Returns the entries of each part, with the final IDs of conjunctive matches. Lowering uses a
+/// provisional ID, which differs from the assigned one after a collision.
+fn numbered(unit: &CompiledUnit, mut number: impl FnMut(Uuid) -> Option<u32>) -> Vec<Arc<Entries>> {
+    let mut parts = Vec::from_iter(unit.parts.iter().map(|(_, entries)| Arc::clone(entries)));
+    for it in &unit.conjunctive {
+        let from = it.conjunction.number;
+        let Some(to) = number(it.conjunction.identity).filter(|to| *to != from) else {
             continue;
         };
-        if from == to {
-            continue;
-        }
-        let flows = flows.get_or_insert_with(|| unit.flows.clone());
-        if let Some((_, flow)) = flows.get_mut(*index) {
-            let mut other = flow.flow();
-            renumber(&mut other, from, to);
-            if let Ok(other) = CompiledFlow::new(other) {
-                *flow = Arc::new(other);
-            }
+        let flow = &mut Arc::make_mut(&mut parts[it.part]).flows[it.position];
+        let mut other = flow.flow();
+        renumber(&mut other, from, to);
+        if let Ok(other) = CompiledFlow::new(other) {
+            *flow = Arc::new(other);
         }
     }
-    flows
+    parts
 }
 
-/// Returns the known nodes of a scope, and records the dependency on them.
-fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> BTreeSet<NodeName> {
+/// Returns the known nodes of a scope, sorted, and records the dependency on them.
+fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> Box<[NodeName]> {
     if let Scope::At(node) = scope {
         let is_known = reader.read(cell::Node(node.clone())).is_some();
-        return is_known.then(|| node.clone()).into_iter().collect();
+        return is_known.then(|| node.clone()).as_slice().into();
     }
     let component = |datapath| reader.read(cell::Component(datapath)).copied();
     let relations = relations(scope, component);
@@ -163,7 +142,7 @@ fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> BTreeSet<NodeName> {
         // The members are sorted, so building a set and merging it is cheaper than inserting each.
         nodes.append(&mut nodes_in(reader.relation(relation)).collect());
     }
-    without_exception(nodes, scope)
+    without_exception(nodes, scope).into_iter().collect()
 }
 
 /// The nodes of a scope, as of the last run of the engine.
@@ -258,21 +237,17 @@ mod tests {
 
     use super::*;
     use crate::cells::key_table::KeyTable;
+    use crate::output::compilation::builder::UnitBuilder;
     use crate::output::lowering::Conjunction;
 
-    fn compiled(matches: Match, actions: Vec<Action>) -> (Arc<Scope>, Arc<CompiledFlow>) {
-        let (table, priority, cookie) = (8, 1, 0);
-        let flow = Flow {
-            table,
-            priority,
-            cookie,
-            matches,
+    fn flow(field: Field, value: u32, actions: Vec<Action>) -> Flow {
+        Flow {
+            table: 8,
+            priority: 1,
+            cookie: 0,
+            matches: Match::new().exact(field, value),
             actions,
-        };
-        (
-            Arc::new(Scope::Everywhere),
-            Arc::new(CompiledFlow::new(flow).unwrap()),
-        )
+        }
     }
 
     #[test]
@@ -293,36 +268,31 @@ mod tests {
                 n: 2,
             }]
         };
-        let unit = CompiledUnit {
-            flows: vec![
-                compiled(Match::new().exact(Field::InPort, 1u8), part(1)),
-                compiled(Match::new().exact(Field::InPort, 2u8), Vec::new()),
-                compiled(Match::new().exact(Field::ConjId, number), Vec::new()),
-            ],
-            conjunctions: [0, 2]
-                .map(|index| {
-                    (
-                        index,
-                        Conjunction {
-                            identity: identities[1],
-                            number,
-                        },
-                    )
-                })
-                .to_vec(),
-            ..CompiledUnit::default()
+        let conjunction = Conjunction {
+            identity: identities[1],
+            number,
         };
-        let flows = numbered(&unit, |identity| numbers[&identity]).unwrap();
-        let texts: Vec<String> = flows
-            .iter()
-            .map(|(_, flow)| flow.flow().to_string())
-            .collect();
+        let mut builder = UnitBuilder::new(None);
+        for (flow, is_conjunctive) in [
+            (flow(Field::InPort, 1, part(1)), true),
+            (flow(Field::InPort, 2, Vec::new()), false),
+            (flow(Field::ConjId, number, Vec::new()), true),
+        ] {
+            let before = builder.flow_count();
+            builder.flow(&Scope::Everywhere, flow).unwrap();
+            if is_conjunctive {
+                builder.mark_conjunctive(before, conjunction);
+            }
+        }
+        let (unit, _) = builder.finish();
+        let (before, after) = (&unit.parts[0].1, numbered(&unit, |it| numbers[&it]));
+        let texts = Vec::from_iter(after[0].flows.iter().map(|it| it.flow().to_string()));
         assert!(
             texts[0].ends_with("in_port=1 actions=conjunction(2,1/2)"),
             "{texts:?}"
         );
-        assert!(Arc::ptr_eq(&flows[1].1, &unit.flows[1].1));
+        assert!(Arc::ptr_eq(&after[0].flows[1], &before.flows[1]));
         assert!(texts[2].contains("conj_id=2 "), "{texts:?}");
-        assert!(numbered(&unit, |_| Some(number)).is_none(), "nothing to do");
+        assert!(Arc::ptr_eq(&numbered(&unit, |_| Some(number))[0], before));
     }
 }

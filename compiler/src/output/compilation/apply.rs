@@ -104,10 +104,13 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
                 continue;
             };
             let contributor = contributor.get_or_insert_with(|| Contributor::own(unit.clone()));
-            let flows = part.flows.iter();
+            let flows = part.entries.flows.iter();
             flows.for_each(|flow| state.put(contributor, flow));
-            part.groups.iter().for_each(|group| state.put_group(group));
-            for it in &part.directives {
+            part.entries
+                .groups
+                .iter()
+                .for_each(|group| state.put_group(group));
+            for it in &part.entries.directives {
                 state.directives.set(contributor, it.key(), Some(it));
             }
         }
@@ -174,7 +177,7 @@ fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, sta
 fn moved_nodes<'a>(old: &'a PlacedUnit, new: &'a PlacedUnit) -> Option<BTreeSet<&'a NodeName>> {
     let pairs = || old.parts.iter().zip(&new.parts);
     let is_same =
-        old.parts.len() == new.parts.len() && pairs().all(|(old, new)| old.has_entries_of(new));
+        old.parts.len() == new.parts.len() && pairs().all(|(old, new)| old.entries == new.entries);
     let differing = |(old, new): (&'a Part, &'a Part)| {
         let [old, new] = [old, new].map(|part| BTreeSet::from_iter(&part.nodes));
         Vec::from_iter(old.symmetric_difference(&new).copied())
@@ -191,9 +194,9 @@ fn by_node(
     for part in &placed.parts {
         for node in part.nodes.iter().filter(|node| is_wanted(node)) {
             let share = by_node.entry(node).or_default();
-            share.flows.extend(&part.flows);
-            share.directives.extend(&part.directives);
-            let groups = part.groups.iter().map(|group| (group.id, group));
+            share.flows.extend(&part.entries.flows);
+            share.directives.extend(&part.entries.directives);
+            let groups = part.entries.groups.iter().map(|group| (group.id, group));
             share.groups.extend(groups);
         }
     }

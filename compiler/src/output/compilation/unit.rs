@@ -112,62 +112,58 @@ impl Unit {
 pub(crate) struct TraceKey(pub(crate) u64);
 
 /// The flows and groups of a unit.
-#[derive(Default, Debug)]
+#[derive(Default, PartialEq, Debug)]
 pub(crate) struct CompiledUnit {
     /// Empty unless [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows).
-    pub(crate) logical: Vec<LogicalFlow>,
+    pub(crate) logical: Box<[LogicalFlow]>,
     /// The keys of its logical flows, sorted.
     pub(crate) trace_keys: Box<[TraceKey]>,
-    /// Flows with an equal scope share it, because a scope takes eight words.
-    pub(crate) flows: Vec<(Arc<Scope>, Arc<CompiledFlow>)>,
-    /// Flows that belong to a conjunctive match: the index in `flows`, and the match.
-    pub(crate) conjunctions: Vec<(usize, Conjunction)>,
-    pub(crate) groups: Vec<(Scope, Arc<CompiledGroup>)>,
-    pub(crate) directives: Box<[(Scope, Arc<Directive>)]>,
+    /// One part for each scope. None is empty.
+    pub(crate) parts: Box<[(Scope, Arc<Entries>)]>,
+    pub(crate) conjunctive: Box<[ConjunctiveFlow]>,
 }
 
-impl PartialEq for CompiledUnit {
+/// Flows, groups and directives that go to the same nodes.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Entries {
+    pub(crate) flows: Box<[Arc<CompiledFlow>]>,
+    pub(crate) groups: Box<[Arc<CompiledGroup>]>,
+    pub(crate) directives: Box<[Arc<Directive>]>,
+}
+
+impl Entries {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.flows.is_empty() && self.groups.is_empty() && self.directives.is_empty()
+    }
+}
+
+impl PartialEq for Entries {
     /// Compares flows and groups by address in memory, which is cheap. Unchanged ones keep their
     /// address.
-    fn eq(&self, other: &CompiledUnit) -> bool {
-        self.logical == other.logical
-            && self.trace_keys == other.trace_keys
-            && self.conjunctions == other.conjunctions
+    fn eq(&self, other: &Entries) -> bool {
+        same(&self.flows, &other.flows)
+            && same(&self.groups, &other.groups)
             && self.directives == other.directives
-            && self.flows.len() == other.flows.len()
-            && self.groups.len() == other.groups.len()
-            && self
-                .flows
-                .iter()
-                .zip(&other.flows)
-                .all(|(one, two)| one.0 == two.0 && Arc::ptr_eq(&one.1, &two.1))
-            && self
-                .groups
-                .iter()
-                .zip(&other.groups)
-                .all(|(one, two)| one.0 == two.0 && Arc::ptr_eq(&one.1, &two.1))
     }
+}
+
+/// A flow that belongs to a conjunctive match.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct ConjunctiveFlow {
+    /// Position in [`CompiledUnit::parts`].
+    pub(crate) part: usize,
+    /// Position among the flows of that part.
+    pub(crate) position: usize,
+    pub(crate) conjunction: Conjunction,
 }
 
 /// A unit's flows by node.
-#[derive(Default, Debug)]
+#[derive(Default, PartialEq, Debug)]
 pub(crate) struct PlacedUnit {
     /// One part for each set of nodes.
-    pub(crate) parts: Vec<Part>,
+    pub(crate) parts: Box<[Part]>,
     /// One part for each scope with a layer.
     pub(crate) shared: Box<[SharedPart]>,
-}
-
-impl PartialEq for PlacedUnit {
-    fn eq(&self, other: &PlacedUnit) -> bool {
-        self.shared == other.shared
-            && self.parts.len() == other.parts.len()
-            && self
-                .parts
-                .iter()
-                .zip(&other.parts)
-                .all(|(one, two)| one.nodes == two.nodes && one.has_entries_of(two))
-    }
 }
 
 /// Compares by address in memory.
@@ -194,28 +190,11 @@ impl PartialEq for SharedPart {
     }
 }
 
-/// A set of nodes, and the flows, groups and directives that go to each of them.
-#[derive(Default, Debug)]
+/// A set of nodes, and the entries that go to each of them.
+#[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Part {
     /// Sorted.
     pub(crate) nodes: Box<[NodeName]>,
-    pub(crate) flows: Vec<Arc<CompiledFlow>>,
-    pub(crate) groups: Vec<Arc<CompiledGroup>>,
-    pub(crate) directives: Vec<Arc<Directive>>,
-}
-
-impl Part {
-    /// Returns whether both parts have the same entries. Compares flows and groups by address.
-    pub(crate) fn has_entries_of(&self, other: &Part) -> bool {
-        same(&self.flows, &other.flows)
-            && same(&self.groups, &other.groups)
-            && self.directives == other.directives
-    }
-
-    /// Releases spare capacity, because there are very many parts.
-    pub(crate) fn shrunk(mut self) -> Part {
-        self.flows.shrink_to_fit();
-        self.groups.shrink_to_fit();
-        self
-    }
+    /// Shared with the [`CompiledUnit`], unless placement has changed them.
+    pub(crate) entries: Arc<Entries>,
 }
