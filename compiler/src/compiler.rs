@@ -67,7 +67,7 @@ impl Compiler {
     /// Replaces the settings of a row that have no effect.
     fn set_unserved(&mut self, row: Uuid, name: &str, settings: Vec<Unserved>) {
         let (key, unserved) = topology::unserved_of(row, name, settings);
-        if unserved.is_some() || self.engine.value(&key).is_some() {
+        if unserved.is_some() || self.engine.has_value(&key) {
             self.engine.set_input(key, unserved, topology::difference);
         }
     }

@@ -38,6 +38,7 @@
 
 mod cell_set;
 mod cells;
+mod column;
 mod index;
 mod members;
 mod reader;
@@ -48,18 +49,20 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
 
-use cell_set::CellSet;
-use cells::Cells;
-use index::Index;
-pub(crate) use index::KeyHash;
+use cells::{Cells, Edges};
+use index::{Index, KeyHash};
 
+pub(crate) use column::{Column, Typed};
 pub(crate) use members::Members;
 pub(crate) use reader::Reader;
 
 type CellId = u32;
 
+/// The cells that a computation has read, sorted.
+type Reads = Box<[CellId]>;
+
 /// A program for the engine.
-pub(crate) trait Program: Debug + Sized {
+pub(crate) trait Program: Debug + Sized + 'static {
     /// Name of a cell.
     type Key: Clone + Ord + Hash + Debug;
     /// Value of an input or a computed cell. Clones and comparisons have to be cheap: anything
@@ -80,6 +83,10 @@ pub(crate) trait Program: Debug + Sized {
 
     /// The kind of the cell under a key.
     fn kind(key: &Self::Key) -> Kind;
+
+    /// Returns an empty column for cells like the one under a key. All keys of one level and kind
+    /// must have the same type.
+    fn column(key: &Self::Key) -> Column<Self>;
 
     /// Computes a cell. `None` means that there is nothing under the key. The result must depend on
     /// the key and on what was read, and on nothing else.
@@ -152,14 +159,13 @@ pub(crate) struct Tally {
 #[derive(Debug)]
 pub(crate) struct Engine<P: Program> {
     program: P,
-    cells: Cells<Cell<P>>,
-    free: Vec<CellId>,
-    /// Slots that became free in this run. They are not reused before its end, because queues may
-    /// still name them.
-    freed: Vec<CellId>,
+    cells: Cells<P>,
     index: Index,
     /// By level: the cells that may have to change.
     queues: Vec<Vec<CellId>>,
+    /// The cells that the running computations have read. One that another has started lists its
+    /// reads after those of the other.
+    reading: Vec<CellId>,
     /// No queue below this level has a cell.
     lowest: usize,
     /// The members that this run has added or removed, by relation, each with its [`Tally::since`]
@@ -176,49 +182,13 @@ pub(crate) struct Engine<P: Program> {
     computed: usize,
 }
 
-#[derive(Debug)]
-struct Cell<P: Program> {
-    /// `None` for a free slot.
-    key: Option<P::Key>,
-    content: Content<P::Value, P::Member>,
-    reads: CellSet,
-    readers: CellSet,
-    /// Sorted.
-    emitted: Box<[Emitted<P>]>,
-    demand: u32,
-    is_queued: bool,
-}
-
-#[derive(Debug)]
-enum Content<Value, Member> {
-    Absent,
-    Value(Value),
-    Members(Members<Member, Tally>),
-}
-
-impl<Value, Member> Content<Value, Member> {
-    fn value(&self) -> Option<&Value> {
-        match self {
-            Content::Value(value) => Some(value),
-            Content::Absent | Content::Members(_) => None,
-        }
-    }
-}
-
-impl<Value, Member> From<Option<Value>> for Content<Value, Member> {
-    fn from(value: Option<Value>) -> Self {
-        value.map_or(Content::Absent, Content::Value)
-    }
-}
-
 impl<P: Program> Engine<P> {
     /// An engine without cells.
     pub(crate) fn new(program: P) -> Engine<P> {
         Engine {
             program,
-            cells: Cells::EMPTY,
-            free: Vec::new(),
-            freed: Vec::new(),
+            cells: Cells::new(),
+            reading: Vec::new(),
             index: Index::default(),
             queues: vec![Vec::new(); P::LEVELS],
             lowest: 0,
@@ -253,11 +223,12 @@ impl<P: Program> Engine<P> {
         ) -> (Vec<EmissionOf<P>>, Vec<EmissionOf<P>>),
     ) {
         let id = self.intern(key);
-        if self.cell(id).content.value() == value.as_ref() {
+        let old = self.cells.replace(id, value.clone());
+        if old == value {
+            self.cells.replace(id, old);
             return self.drop_if_dead(id);
         }
-        let old = std::mem::replace(&mut self.cell_mut(id).content, value.clone().into());
-        let (added, removed) = difference(old.value(), value.as_ref());
+        let (added, removed) = difference(old.as_ref(), value.as_ref());
         self.wake_readers(id);
         added.into_iter().for_each(|it| self.emit(it, true));
         removed.into_iter().for_each(|it| self.emit(it, false));
@@ -278,29 +249,36 @@ impl<P: Program> Engine<P> {
             }
         }
         self.lowest = 0;
-        self.free.append(&mut self.freed);
+        self.cells.end_run();
+
         // The first run is far larger than all others.
         self.touched_members.shrink_to(SPARE);
+        self.reading.shrink_to(SPARE);
         self.queues.iter_mut().for_each(|it| it.shrink_to(SPARE));
         self.now = self.now.saturating_add(1);
     }
 
-    /// The value under a key, as of the last run.
-    pub(crate) fn value(&self, key: &P::Key) -> Option<&P::Value> {
-        let id = self.index.find(&self.cells, key)?;
-        self.cell(id).content.value()
+    /// The value of a cell, as of the last run.
+    pub(crate) fn value<C: Typed<P>>(&self, cell: &C) -> Option<&C::Value> {
+        let id = self.index.find(&self.cells, &cell.to_key())?;
+        self.cells.value::<C>(id)
     }
 
     /// The members of a relation, as of the last run.
     pub(crate) fn members(&self, key: &P::Key) -> &Members<P::Member, Tally> {
         let id = self.index.find(&self.cells, key);
-        id.map_or(Members::NONE, |id| self.members_of(id))
+        id.map_or(Members::NONE, |id| self.cells.members(id))
     }
 
-    /// All values, in no particular order.
-    pub(crate) fn values(&self) -> impl Iterator<Item = (&P::Key, &P::Value)> {
-        let cells = self.cells.iter();
-        cells.filter_map(|cell| cell.key.as_ref().zip(cell.content.value()))
+    /// The values of all cells of one type, in no particular order.
+    pub(crate) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
+        self.cells.values()
+    }
+
+    /// Returns whether a cell has a value.
+    pub(crate) fn has_value(&self, key: &P::Key) -> bool {
+        let id = self.index.find(&self.cells, key);
+        id.is_some_and(|id| self.cells.has_value(id))
     }
 
     /// Calls `read` after a run, with the reader that the cell under `key` would get. This lets a
@@ -315,7 +293,7 @@ impl<P: Program> Engine<P> {
         let mut reader = Reader::new(self, id, key, None);
         let result = read(&mut reader);
         let (reads, ..) = reader.finish();
-        let recorded = std::mem::replace(&mut self.cell_mut(id).reads, reads);
+        let recorded = std::mem::replace(&mut self.edges(id).reads, reads);
         self.replace_reads(id, recorded);
         Some(result)
     }
@@ -344,21 +322,21 @@ impl<P: Program> Engine<P> {
     }
 
     fn refresh(&mut self, id: CellId) {
-        let cell = self.cell_mut(id);
-        if !std::mem::take(&mut cell.is_queued) {
+        let head = self.cells.head_mut(id);
+        if !std::mem::take(&mut head.is_queued) || head.is_free {
             return;
         }
-        match cell.key.as_ref().map(P::kind) {
-            Some(Kind::Relation) => self.settle(id),
-            Some(Kind::Computed) => self.compute(id),
-            Some(Kind::Input) | None => {}
+        match self.cells.kind(id) {
+            Kind::Relation => self.settle(id),
+            Kind::Computed => self.compute(id),
+            Kind::Input => {}
         }
     }
 
     /// Queues the readers of a relation if its members differ from those before the run.
     fn settle(&mut self, id: CellId) {
         let before = self.touched_members.remove(&id).unwrap_or_default();
-        let members = self.members_of(id);
+        let members = self.cells.members(id);
         let is_changed = before
             .iter()
             .any(|(member, was)| members.contains(member) != was.is_some());
@@ -369,12 +347,11 @@ impl<P: Program> Engine<P> {
     }
 
     fn compute(&mut self, id: CellId) {
-        let cell = self.cell_mut(id);
-        cell.is_queued = false;
-        let Some(key) = cell.key.clone() else { return };
-        let old = std::mem::replace(&mut cell.content, Content::Absent);
+        self.cells.head_mut(id).is_queued = false;
+        let key = self.cells.key(id);
+        let old = self.cells.replace(id, None);
         self.computed += 1;
-        let mut reader = Reader::new(self, id, &key, old.value());
+        let mut reader = Reader::new(self, id, &key, old.as_ref());
         let value = P::compute(&mut reader, &key);
         let (reads, emitted, mut diagnostics) = reader.finish();
         diagnostics.sort();
@@ -386,29 +363,32 @@ impl<P: Program> Engine<P> {
         // arrived.
         emitted.sort();
         emitted.dedup();
-        let before = std::mem::take(&mut self.cell_mut(id).emitted);
+        let before = std::mem::take(&mut self.edges(id).emitted);
         let (added, removed) = difference(&before, &emitted);
-        self.cell_mut(id).emitted = emitted.as_slice().into();
-        if value.as_ref() == old.value() {
-            self.cell_mut(id).content = old;
+        self.edges(id).emitted = emitted.as_slice().into();
+        if value == old {
+            self.cells.replace(id, old);
         } else {
-            self.program.replaced(&key, old.value(), value.as_ref());
-            self.cell_mut(id).content = value.into();
+            self.program.replaced(&key, old.as_ref(), value.as_ref());
+            self.cells.replace(id, value);
             self.wake_readers(id);
         }
         self.emit_all(added, removed);
     }
 
-    /// Replaces the recorded reads of a cell, and unregisters it from cells that it no longer
-    /// reads. [`Reader`] has registered it with the new ones.
-    fn replace_reads(&mut self, id: CellId, reads: CellSet) {
-        let old = std::mem::take(&mut self.cell_mut(id).reads);
-        let is_gone = |read: &CellId| !reads.contains(*read);
-        let gone: Vec<CellId> = old.iter().filter(is_gone).collect();
-        self.cell_mut(id).reads = reads;
-        for gone in gone {
-            self.cell_mut(gone).readers.remove(id);
-            self.drop_if_dead(gone);
+    /// Replaces the reads of a cell, and unregisters it from cells that it no longer reads.
+    /// [`Reader`] has registered it with the new ones.
+    fn replace_reads(&mut self, id: CellId, reads: Reads) {
+        let mut gone = std::mem::take(&mut self.edges(id).reads).into_vec();
+        gone.retain(|read| reads.binary_search(read).is_err());
+        self.edges(id).reads = reads;
+        self.stop_reading(id, &gone);
+    }
+
+    fn stop_reading(&mut self, reader: CellId, reads: &[CellId]) {
+        for read in reads {
+            self.cells.head_mut(*read).readers.remove(reader);
+            self.drop_if_dead(*read);
         }
     }
 
@@ -478,13 +458,13 @@ impl<P: Program> Engine<P> {
 
     fn emit_member(&mut self, id: CellId, member: P::Member, is_added: bool) {
         let now = self.now;
-        let cell = &mut self.cells[id];
-        let Content::Members(members) = &mut cell.content else {
-            unreachable!("members are emitted into relations only");
-        };
+        let head = self.cells.head(id);
+        let is_unread = !head.is_queued && head.readers.is_empty();
+        let members = self.cells.members_mut(id);
+        let members = members.expect("members are emitted into relations only");
         // Most relations are filled before any cell reads them. Then no reader has to be queued,
         // and the change is not recorded.
-        if is_added && !cell.is_queued && cell.readers.is_empty() {
+        if is_added && is_unread {
             let (count, since) = (0, now);
             members.get_or_insert(member, Tally { count, since }).count += 1;
             return;
@@ -506,11 +486,11 @@ impl<P: Program> Engine<P> {
     }
 
     fn emit_demand(&mut self, id: CellId, is_added: bool) {
-        let cell = self.cell_mut(id);
+        let head = self.cells.head_mut(id);
         if is_added {
-            cell.demand += 1;
+            head.demand += 1;
         } else {
-            cell.demand = cell.demand.saturating_sub(1);
+            head.demand = head.demand.saturating_sub(1);
             self.drop_if_dead(id);
         }
     }
@@ -518,22 +498,22 @@ impl<P: Program> Engine<P> {
     /// Sets an input that emits nothing.
     fn set(&mut self, key: P::Key, value: Option<P::Value>) {
         let id = self.intern(key);
-        self.cell_mut(id).content = value.into();
+        self.cells.replace(id, value);
         self.wake_readers(id);
         self.drop_if_dead(id);
     }
 
     fn wake_readers(&mut self, id: CellId) {
-        let readers = std::mem::take(&mut self.cell_mut(id).readers);
+        let readers = std::mem::take(&mut self.cells.head_mut(id).readers);
         readers.iter().for_each(|reader| self.queue(reader));
-        self.cell_mut(id).readers = readers;
+        self.cells.head_mut(id).readers = readers;
     }
 
     fn queue(&mut self, id: CellId) {
-        let cell = &mut self.cells[id];
-        if let (Some(key), false) = (&cell.key, cell.is_queued) {
-            cell.is_queued = true;
-            let level = P::level(key);
+        let head = self.cells.head_mut(id);
+        if !head.is_free && !head.is_queued {
+            head.is_queued = true;
+            let level = self.cells.level(id);
             self.queues[level].push(id);
             self.lowest = self.lowest.min(level);
         }
@@ -545,28 +525,9 @@ impl<P: Program> Engine<P> {
         if let Some(id) = self.index.find_by(&self.cells, hash, &key) {
             return id;
         }
-        let kind = P::kind(&key);
-        let cell = Cell {
-            content: match kind {
-                Kind::Relation => Content::Members(Members::EMPTY),
-                Kind::Input | Kind::Computed => Content::Absent,
-            },
-            key: Some(key),
-            reads: CellSet::default(),
-            readers: CellSet::default(),
-            emitted: Box::default(),
-            demand: 0,
-            is_queued: false,
-        };
-        let id = match self.free.pop() {
-            Some(id) => {
-                self.cells[id] = cell;
-                id
-            }
-            None => self.cells.push(cell),
-        };
+        let id = self.cells.insert(key);
         self.index.insert(hash, id);
-        if kind == Kind::Computed {
+        if self.cells.kind(id) == Kind::Computed {
             self.queue(id);
         }
         id
@@ -576,8 +537,7 @@ impl<P: Program> Engine<P> {
     /// queued.
     fn current(&mut self, key: P::Key) -> CellId {
         let id = self.intern(key);
-        let cell = self.cell(id);
-        if cell.is_queued && cell.key.as_ref().map(P::kind) == Some(Kind::Computed) {
+        if self.cells.kind(id) == Kind::Computed && self.cells.head(id).is_queued {
             self.compute(id);
         }
         id
@@ -586,55 +546,44 @@ impl<P: Program> Engine<P> {
     /// Drops a cell that nothing reads or demands, unless it is an input with a value or a relation
     /// with members.
     fn drop_if_dead(&mut self, id: CellId) {
-        let cell = self.cell(id);
-        let Some(key) = &cell.key else { return };
-        let is_used = cell.demand > 0 || !cell.readers.is_empty();
-        let is_needed = match &cell.content {
-            Content::Members(members) => {
-                !members.is_empty() || self.touched_members.contains_key(&id)
+        let head = self.cells.head(id);
+        if head.is_free || head.demand > 0 || !head.readers.is_empty() {
+            return;
+        }
+        let is_needed = match self.cells.kind(id) {
+            Kind::Relation => {
+                !self.cells.members(id).is_empty() || self.touched_members.contains_key(&id)
             }
-            Content::Absent => false,
             // An input is kept, because its value comes from outside. A computed value can be
             // computed again.
-            Content::Value(_) => P::kind(key) == Kind::Input,
+            Kind::Input => self.cells.has_value(id),
+            Kind::Computed => false,
         };
-        if !is_used && !is_needed {
+        if !is_needed {
             self.drop_cell(id);
         }
     }
 
     fn drop_cell(&mut self, id: CellId) {
-        let cell = self.cell_mut(id);
-        let Some(key) = cell.key.take() else { return };
-        let content = std::mem::replace(&mut cell.content, Content::Absent);
-        let reads = std::mem::take(&mut cell.reads);
-        let emitted = std::mem::take(&mut cell.emitted);
+        let (key, value) = (self.cells.key(id), self.cells.replace(id, None));
+        let edges = self.cells.edges_mut(id).map(std::mem::take);
+        let Edges { reads, emitted } = edges.unwrap_or_default();
+        if let Some(members) = self.cells.members_mut(id) {
+            *members = Members::EMPTY;
+        }
         self.index.remove(&key, id);
-        self.freed.push(id);
-        if let Some(value) = content.value() {
-            self.program.replaced(&key, Some(value), None);
+        self.cells.remove(id);
+        if value.is_some() {
+            self.program.replaced(&key, value.as_ref(), None);
         }
         self.replace_diagnostics(id, Vec::new());
-        for read in reads.iter() {
-            self.cell_mut(read).readers.remove(id);
-            self.drop_if_dead(read);
-        }
+        self.stop_reading(id, &reads);
         self.emit_all(Vec::new(), emitted.into_vec());
     }
 
-    fn cell(&self, id: CellId) -> &Cell<P> {
-        &self.cells[id]
-    }
-
-    fn cell_mut(&mut self, id: CellId) -> &mut Cell<P> {
-        &mut self.cells[id]
-    }
-
-    fn members_of(&self, id: CellId) -> &Members<P::Member, Tally> {
-        match &self.cell(id).content {
-            Content::Members(members) => members,
-            Content::Absent | Content::Value(_) => Members::NONE,
-        }
+    fn edges(&mut self, id: CellId) -> &mut Edges<P> {
+        let edges = self.cells.edges_mut(id);
+        edges.expect("only computed cells read and emit")
     }
 }
 

@@ -51,11 +51,12 @@ use std::time::Duration;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
+use weft_schema::internal::PortRow;
 use weft_schema::nb::{self, support::Setting};
 
 use crate::edge::gateway_port::model as gateway_port;
 use crate::edge::holder::model as holder;
-use crate::engine::Kind;
+use crate::engine::{Column, Kind, Typed};
 use crate::guest::advertisement::model as advertisement;
 use crate::guest::dhcp::model as dhcp;
 use crate::guest::dns::model as dns;
@@ -97,7 +98,7 @@ macro_rules! table {
     /// A logical switch.
     input SwitchRow(switch: Uuid) -> Arc<nb::LogicalSwitch>;
     /// A port of a logical switch.
-    input SwitchPortRow(port: Uuid) -> Arc<nb::LogicalSwitchPort>;
+    input SwitchPortRow(port: Uuid) -> Arc<PortRow>;
     /// A logical router.
     input RouterRow(router: Uuid) -> Arc<nb::LogicalRouter>;
     /// A port of a logical router.
@@ -680,7 +681,7 @@ impl Emission {
 impl Engine {
     /// The value of a cell, as of the last run.
     pub(crate) fn get<C: Holding>(&self, cell: C) -> Option<&C::Value> {
-        self.value(&cell.into()).and_then(C::held)
+        self.value(&cell)
     }
 
     /// The members of a relation, sorted, as of the last run.
@@ -691,22 +692,18 @@ impl Engine {
 
     /// The values of all cells of one row of the table, as of the last run, in no particular order.
     pub(crate) fn every<C: Holding>(&self) -> impl Iterator<Item = &C::Value> {
-        self.values().filter_map(|(_, value)| C::held(value))
+        self.values::<C>().map(|(_, value)| value)
     }
 
     /// Every unit with its flows.
     pub(crate) fn units(&self) -> impl Iterator<Item = (&unit::Unit, &Arc<unit::CompiledUnit>)> {
-        self.values().filter_map(|cell| match cell {
-            (Key::CompiledUnit(unit), Value::CompiledUnit(compiled)) => Some((unit, compiled)),
-            _ => None,
-        })
+        self.values::<CompiledUnit>()
+            .map(|(key, unit)| (&key.0, unit))
     }
 
     /// Every unit with its flows by node.
     pub(crate) fn placed(&self) -> impl Iterator<Item = (&unit::Unit, &Arc<unit::PlacedUnit>)> {
-        self.values().filter_map(|cell| match cell {
-            (Key::PlacedUnit(unit), Value::PlacedUnit(placed)) => Some((unit, placed)),
-            _ => None,
-        })
+        self.values::<PlacedUnit>()
+            .map(|(key, unit)| (&key.0, unit))
     }
 }

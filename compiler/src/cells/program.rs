@@ -6,7 +6,7 @@
 use crate::cells::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
 use crate::edge::{gateway_port, holder};
-use crate::engine::{Consequence, Kind, Program};
+use crate::engine::{Column, Consequence, Kind, Program};
 use crate::guest::dns;
 use crate::guest::{advertisement, dhcp};
 use crate::network::topology::{
@@ -34,6 +34,10 @@ impl Program for Context {
 
     fn kind(key: &Key) -> Kind {
         key.kind()
+    }
+
+    fn column(key: &Key) -> Column<Context> {
+        key.column()
     }
 
     fn compute(reader: &mut Reader<'_>, key: &Key) -> Option<Value> {

@@ -1,10 +1,9 @@
-//! A set of cells, such as those that read a cell: an array while there are few, and a hash set
-//! once there are many.
+//! The cells that read a cell: an array while there are few, and a hash set once there are many.
 //!
 //! Both cases are common: one cell with ten thousand readers, and ten thousand cells with one
 //! reader each.
 //!
-//! Must not: take more than two words, because every cell has two sets.
+//! Must not: take more than two words, because every cell has a set.
 
 use rustc_hash::FxHashSet;
 
@@ -64,11 +63,6 @@ impl CellSet {
         }
     }
 
-    pub(super) fn contains(&self, cell: CellId) -> bool {
-        let (array, many) = self.parts();
-        array.contains(&cell) || many.is_some_and(|it| it.contains(&cell))
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         let (array, many) = self.parts();
         array.is_empty() && many.is_none_or(FxHashSet::is_empty)
@@ -114,7 +108,6 @@ mod tests {
                         prop_assert_eq!(readers.insert(number), model.insert(number));
                     }
                 }
-                prop_assert_eq!(readers.contains(number), model.contains(&number));
                 let mut all: Vec<CellId> = readers.iter().collect();
                 all.sort_unstable();
                 prop_assert!(all.iter().eq(&model));

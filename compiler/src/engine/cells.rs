@@ -1,67 +1,222 @@
-//! The engine's cells (its cached values), by number, in blocks of fixed size. A single vector of a
-//! hundred thousand cells would be copied when it grows, and reserve space for as many again.
+//! The engine's cells (its cached values), by number.
+//!
+//! Cells are stored in *blocks* of up to [`BLOCK`], and all cells of a block have the same level
+//! and kind. So a block stores only what such cells need: keys and values of their own type
+//! (`column.rs`), members only for relations, and dependencies only for computed cells.
+//!
+//! Invariant: a number that became free is not used again before [`Cells::end_run`].
 
-use std::ops::{Index, IndexMut};
+use std::fmt;
 
-use super::CellId;
+use super::cell_set::CellSet;
+use super::column::{Column, Typed};
+use super::{CellId, Emitted, Kind, Members, Program, Reads, Tally};
 
 /// See the [module](self).
-#[derive(Debug)]
-pub(super) struct Cells<T>(Vec<Vec<T>>);
+pub(super) struct Cells<P: Program> {
+    blocks: Vec<Block<P>>,
+    /// By level and kind.
+    vacancies: Vec<[Vacancies; 3]>,
+    /// Numbers that became free in this run. Queues may still name them.
+    freed: Vec<CellId>,
+}
 
-impl<T> Cells<T> {
-    /// No cells.
-    pub(super) const EMPTY: Cells<T> = Cells(Vec::new());
+struct Block<P: Program> {
+    level: usize,
+    kind: Kind,
+    heads: Vec<Head>,
+    column: Column<P>,
+    /// Empty unless the cells are relations.
+    members: Vec<Members<P::Member, Tally>>,
+    /// Empty unless the cells are computed.
+    edges: Vec<Edges<P>>,
+}
 
-    /// Appends a cell and returns its number.
-    pub(super) fn push(&mut self, cell: T) -> CellId {
-        if self.0.last().is_none_or(|last| last.len() == BLOCK) {
-            self.0.push(Vec::with_capacity(BLOCK));
+/// The state that every kind of cell has.
+#[derive(Default)]
+pub(super) struct Head {
+    pub(super) readers: CellSet,
+    pub(super) demand: u32,
+    pub(super) is_queued: bool,
+    /// True if the cell was dropped. Its key stays until another cell gets the number.
+    pub(super) is_free: bool,
+}
+
+/// The dependencies and effects of a computed cell. Both lists are sorted.
+pub(super) struct Edges<P: Program> {
+    pub(super) reads: Reads,
+    pub(super) emitted: Box<[Emitted<P>]>,
+}
+
+/// The places for new cells of one level and kind.
+#[derive(Clone, Default)]
+struct Vacancies {
+    free: Vec<CellId>,
+    /// The latest block, which may be full.
+    block: Option<usize>,
+}
+
+impl<P: Program> Cells<P> {
+    pub(super) fn new() -> Cells<P> {
+        Cells {
+            blocks: Vec::new(),
+            vacancies: vec![Default::default(); P::LEVELS],
+            freed: Vec::new(),
         }
-        let full = self.0.len() - 1;
-        let last = &mut self.0[full];
-        last.push(cell);
-        CellId::try_from(full * BLOCK + last.len() - 1)
-            .expect("fewer than 2^32 cells fit in memory")
     }
 
-    /// Every cell, by number.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.0.iter().flatten()
+    /// Adds a cell without a value, and returns its number.
+    pub(super) fn insert(&mut self, key: P::Key) -> CellId {
+        let (level, kind) = (P::level(&key), P::kind(&key));
+        let vacancies = &mut self.vacancies[level][kind as usize];
+        let id = vacancies.free.pop().unwrap_or_else(|| {
+            let has_room = |block: &usize| self.blocks[*block].heads.len() < BLOCK;
+            let number = vacancies.block.filter(has_room).unwrap_or_else(|| {
+                self.blocks.push(Block::new(&key));
+                self.blocks.len() - 1
+            });
+            vacancies.block = Some(number);
+            CellId::try_from(number * BLOCK + self.blocks[number].grow())
+                .expect("fewer than 2^32 cells fit in memory")
+        });
+        let (block, at) = self.place_mut(id);
+        block.heads[at] = Head::default();
+        block.column.set_key(at, key);
+        id
+    }
+
+    /// Frees the number of a cell. The caller has taken its value, members and edges.
+    pub(super) fn remove(&mut self, id: CellId) {
+        self.head_mut(id).is_free = true;
+        self.freed.push(id);
+    }
+
+    /// Lets new cells have the numbers that became free.
+    pub(super) fn end_run(&mut self) {
+        for id in std::mem::take(&mut self.freed) {
+            let (level, kind) = (self.level(id), self.kind(id));
+            self.vacancies[level][kind as usize].free.push(id);
+        }
+    }
+
+    pub(super) fn level(&self, id: CellId) -> usize {
+        self.place(id).0.level
+    }
+
+    pub(super) fn kind(&self, id: CellId) -> Kind {
+        self.place(id).0.kind
+    }
+
+    pub(super) fn head(&self, id: CellId) -> &Head {
+        let (block, at) = self.place(id);
+        &block.heads[at]
+    }
+
+    pub(super) fn head_mut(&mut self, id: CellId) -> &mut Head {
+        let (block, at) = self.place_mut(id);
+        &mut block.heads[at]
+    }
+
+    pub(super) fn key(&self, id: CellId) -> P::Key {
+        let (block, at) = self.place(id);
+        block.column.key(at)
+    }
+
+    pub(super) fn has_key(&self, id: CellId, key: &P::Key) -> bool {
+        let (block, at) = self.place(id);
+        block.column.has_key(at, key)
+    }
+
+    pub(super) fn has_value(&self, id: CellId) -> bool {
+        let (block, at) = self.place(id);
+        block.column.has_value(at)
+    }
+
+    /// Returns the value of a cell of the type `C`.
+    pub(super) fn value<C: Typed<P>>(&self, id: CellId) -> Option<&C::Value> {
+        let (block, at) = self.place(id);
+        block.column.entries::<C>().get(at)?.1.as_ref()
+    }
+
+    /// Returns the cells of the type `C` that have a value.
+    pub(super) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
+        let entries = self.blocks.iter().flat_map(|it| it.column.entries::<C>());
+        entries.filter_map(|(key, value)| Some((key, value.as_ref()?)))
+    }
+
+    /// Sets the value of a cell, and returns the one before.
+    pub(super) fn replace(&mut self, id: CellId, value: Option<P::Value>) -> Option<P::Value> {
+        let (block, at) = self.place_mut(id);
+        block.column.replace(at, value)
+    }
+
+    /// Returns the members of a relation. Other cells have none.
+    pub(super) fn members(&self, id: CellId) -> &Members<P::Member, Tally> {
+        let (block, at) = self.place(id);
+        block.members.get(at).unwrap_or(Members::NONE)
+    }
+
+    /// `None` unless the cell is a relation.
+    pub(super) fn members_mut(&mut self, id: CellId) -> Option<&mut Members<P::Member, Tally>> {
+        let (block, at) = self.place_mut(id);
+        block.members.get_mut(at)
+    }
+
+    /// `None` unless the cell is computed.
+    pub(super) fn edges_mut(&mut self, id: CellId) -> Option<&mut Edges<P>> {
+        let (block, at) = self.place_mut(id);
+        block.edges.get_mut(at)
+    }
+
+    fn place(&self, id: CellId) -> (&Block<P>, usize) {
+        (&self.blocks[id as usize / BLOCK], id as usize % BLOCK)
+    }
+
+    fn place_mut(&mut self, id: CellId) -> (&mut Block<P>, usize) {
+        (&mut self.blocks[id as usize / BLOCK], id as usize % BLOCK)
     }
 }
 
-impl<T> Index<CellId> for Cells<T> {
-    type Output = T;
+impl<P: Program> Block<P> {
+    /// Creates an empty block for cells like the one with this key.
+    fn new(key: &P::Key) -> Block<P> {
+        Block {
+            level: P::level(key),
+            kind: P::kind(key),
+            heads: Vec::new(),
+            column: P::column(key),
+            members: Vec::new(),
+            edges: Vec::new(),
+        }
+    }
 
-    fn index(&self, id: CellId) -> &T {
-        &self.0[id as usize / BLOCK][id as usize % BLOCK]
+    /// Makes room for one more cell, except in the column. Returns its position.
+    fn grow(&mut self) -> usize {
+        match self.kind {
+            Kind::Input => {}
+            Kind::Computed => self.edges.push(Edges::default()),
+            Kind::Relation => self.members.push(Members::EMPTY),
+        }
+        self.heads.push(Head::default());
+        self.heads.len() - 1
     }
 }
 
-impl<T> IndexMut<CellId> for Cells<T> {
-    fn index_mut(&mut self, id: CellId) -> &mut T {
-        &mut self.0[id as usize / BLOCK][id as usize % BLOCK]
+impl<P: Program> Default for Edges<P> {
+    fn default() -> Self {
+        Edges {
+            reads: Box::default(),
+            emitted: Box::default(),
+        }
     }
 }
 
+impl<P: Program> fmt::Debug for Cells<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Cells({} blocks)", self.blocks.len())
+    }
+}
+
+/// Most cells of a block. A single vector of a hundred thousand cells would be copied when it
+/// grows, and reserve space for as many again.
 const BLOCK: usize = 256;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cells_are_found_by_the_number_they_were_given() {
-        let mut cells = Cells::EMPTY;
-        for number in 0..1000 {
-            assert_eq!(cells.push(number), number);
-        }
-        cells[700] = 7;
-        assert_eq!(
-            (cells[0], cells[255], cells[256], cells[999]),
-            (0, 255, 256, 999)
-        );
-        assert_eq!((cells[700], cells.iter().count()), (7, 1000));
-    }
-}

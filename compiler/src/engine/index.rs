@@ -12,7 +12,7 @@ use hashbrown::HashTable;
 use rustc_hash::FxHasher;
 
 use super::cells::Cells;
-use super::{Cell, CellId, Program};
+use super::{CellId, Program};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -20,20 +20,18 @@ pub(super) struct Index(HashTable<(CellId, KeyHash)>);
 
 impl Index {
     /// The cell under a key.
-    pub(super) fn find<P: Program>(&self, cells: &Cells<Cell<P>>, key: &P::Key) -> Option<CellId> {
+    pub(super) fn find<P: Program>(&self, cells: &Cells<P>, key: &P::Key) -> Option<CellId> {
         self.find_by(cells, KeyHash::of(key), key)
     }
 
     /// The cell under a key with this hash.
     pub(super) fn find_by<P: Program>(
         &self,
-        cells: &Cells<Cell<P>>,
+        cells: &Cells<P>,
         hash: KeyHash,
         key: &P::Key,
     ) -> Option<CellId> {
-        let has_key = |(id, known): &(CellId, KeyHash)| {
-            *known == hash && cells[*id].key.as_ref() == Some(key)
-        };
+        let has_key = |(id, known): &(CellId, KeyHash)| *known == hash && cells.has_key(*id, key);
         self.0.find(hash.spread(), has_key).map(|(id, _)| *id)
     }
 
@@ -56,10 +54,10 @@ impl Index {
 /// The hash of a key. The key's enum variant changes only the highest 7 bits. The table uses these
 /// to distinguish adjacent entries, and the lowest bits to choose the position.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) struct KeyHash(u32);
+pub(super) struct KeyHash(u32);
 
 impl KeyHash {
-    pub(crate) fn of(key: &impl Hash) -> KeyHash {
+    pub(super) fn of(key: &impl Hash) -> KeyHash {
         let mut hasher = KeyHasher::default();
         key.hash(&mut hasher);
         let [a, b, c, d, ..] = hasher.finish().to_le_bytes();
@@ -67,7 +65,7 @@ impl KeyHash {
     }
 
     /// The table uses both the lowest and the highest bits of a hash.
-    pub(crate) fn spread(self) -> u64 {
+    fn spread(self) -> u64 {
         u64::from(self.0) << 32 | u64::from(self.0)
     }
 }

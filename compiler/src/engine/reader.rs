@@ -6,7 +6,7 @@
 //!
 //! Must not: return a value without recording the read.
 
-use super::{CellId, CellSet, Emission, EmissionOf, Engine, Members, Program, Tally};
+use super::{CellId, Emission, EmissionOf, Engine, Members, Program, Reads, Tally, Typed};
 
 /// Access to other cells for one computation of one cell.
 pub(crate) struct Reader<'a, P: Program> {
@@ -15,7 +15,8 @@ pub(crate) struct Reader<'a, P: Program> {
     id: CellId,
     level: usize,
     old: Option<&'a P::Value>,
-    reads: CellSet,
+    /// Position of the first read in [`Engine::reading`].
+    first_read: usize,
     emitted: Vec<EmissionOf<P>>,
     diagnostics: Vec<P::Diagnostic>,
 }
@@ -28,18 +29,21 @@ impl<'a, P: Program> Reader<'a, P> {
         old: Option<&'a P::Value>,
     ) -> Reader<'a, P> {
         Reader {
+            first_read: engine.reading.len(),
             engine,
             id,
             level: P::level(key),
             old,
-            reads: CellSet::default(),
             emitted: Vec::new(),
             diagnostics: Vec::new(),
         }
     }
 
-    pub(super) fn finish(self) -> (CellSet, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
-        (self.reads, self.emitted, self.diagnostics)
+    pub(super) fn finish(self) -> (Reads, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
+        let mut reads = Vec::from_iter(self.engine.reading.drain(self.first_read..));
+        reads.sort_unstable();
+        reads.dedup();
+        (reads.as_slice().into(), self.emitted, self.diagnostics)
     }
 
     /// The program. A computation may depend on those parts of its state that never change.
@@ -58,16 +62,16 @@ impl<'a, P: Program> Reader<'a, P> {
         self.old
     }
 
-    /// The value under a key.
-    pub(crate) fn value(&mut self, key: P::Key) -> Option<&P::Value> {
-        let id = self.look_up(key);
-        self.engine.cell(id).content.value()
+    /// The value of a cell.
+    pub(crate) fn value<C: Typed<P>>(&mut self, cell: C) -> Option<&C::Value> {
+        let id = self.look_up(cell.to_key());
+        self.engine.cells.value::<C>(id)
     }
 
     /// The members of a relation.
     pub(crate) fn relation(&mut self, key: P::Key) -> &Members<P::Member, Tally> {
         let id = self.look_up(key);
-        self.engine.members_of(id)
+        self.engine.cells.members(id)
     }
 
     fn look_up(&mut self, key: P::Key) -> CellId {
@@ -77,9 +81,11 @@ impl<'a, P: Program> Reader<'a, P> {
             self.level
         );
         let id = self.engine.current(key);
-        if self.reads.insert(id) {
+        let reads = self.engine.reading[self.first_read..].iter();
+        if !reads.rev().take(RECENT_READS).any(|it| *it == id) {
+            self.engine.reading.push(id);
             // Recorded at once, so that the cell is not dropped while it is in use.
-            self.engine.cell_mut(id).readers.insert(self.id);
+            self.engine.cells.head_mut(id).readers.insert(self.id);
         }
         id
     }
@@ -101,3 +107,6 @@ impl<'a, P: Program> Reader<'a, P> {
         self.diagnostics.push(diagnostic);
     }
 }
+
+/// Number of preceding reads that are searched for a repeated one. Others are removed at the end.
+const RECENT_READS: usize = 32;

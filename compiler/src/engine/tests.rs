@@ -33,6 +33,30 @@ struct Arithmetic {
     replaced: Vec<(Key, Option<i32>, Option<i32>)>,
 }
 
+impl Typed<Arithmetic> for Key {
+    type Value = i32;
+
+    fn from_key(key: Key) -> Option<Key> {
+        Some(key)
+    }
+
+    fn to_key(&self) -> Key {
+        *self
+    }
+
+    fn is(&self, key: &Key) -> bool {
+        self == key
+    }
+
+    fn wrap(value: i32) -> i32 {
+        value
+    }
+
+    fn unwrap(value: i32) -> Option<i32> {
+        Some(value)
+    }
+}
+
 impl Program for Arithmetic {
     type Key = Key;
     type Value = i32;
@@ -58,6 +82,10 @@ impl Program for Arithmetic {
             Key::Odd => Kind::Relation,
             Key::Half(_) | Key::Parity(_) | Key::Sum | Key::Summary => Kind::Computed,
         }
+    }
+
+    fn column(_: &Key) -> Column<Self> {
+        Column::of::<Key>()
     }
 
     fn compute(reader: &mut Reader<'_, Self>, key: &Key) -> Option<i32> {
@@ -188,7 +216,7 @@ fn a_cell_is_dropped_with_its_last_reader_and_its_emissions_end() {
     run(&mut engine);
     assert_eq!(engine.value(&Key::Half(1)), None);
     assert!(engine.members(&Key::Odd).is_empty());
-    let keys: Vec<&Key> = engine.values().map(|(key, _)| key).collect();
+    let keys: Vec<&Key> = engine.values::<Key>().map(|(key, _)| key).collect();
     assert_eq!(keys, [&Key::Sum]);
     let dropped = (Key::Half(1), Some(3), None);
     assert!(engine.program().replaced.contains(&dropped));
@@ -257,7 +285,7 @@ proptest! {
         numbers.into_iter().for_each(|(number, value)| set(&mut fresh, number, value));
         run(&mut fresh);
         let values = |engine: &Engine<Arithmetic>| {
-            engine.values().map(|(key, value)| (*key, *value)).collect::<BTreeMap<_, _>>()
+            engine.values::<Key>().map(|(key, value)| (*key, *value)).collect::<BTreeMap<_, _>>()
         };
         prop_assert_eq!(values(&changed), values(&fresh));
         let odd = |engine: &Engine<Arithmetic>| {
@@ -266,4 +294,22 @@ proptest! {
         prop_assert_eq!(odd(&changed), odd(&fresh));
         prop_assert!(changed.diagnostics().eq(fresh.diagnostics()));
     }
+}
+
+#[test]
+fn the_numbers_of_dropped_cells_are_used_again_and_keep_nothing() {
+    let mut engine = engine();
+    engine.demand(Key::Summary);
+    let mut sizes = Vec::new();
+    for value in [1, 2, 3, 4, 5] {
+        (0..=u8::MAX).for_each(|number| set(&mut engine, number, Some(value)));
+        engine.run();
+        let sum = value % 2 * (value / 2) * 256;
+        assert_eq!(engine.value(&Key::Summary), Some(&(sum * 1000 + 256)));
+        (0..=u8::MAX).for_each(|number| set(&mut engine, number, None));
+        engine.run();
+        assert_eq!(engine.values::<Key>().count(), 2);
+        sizes.push(format!("{:?}", engine.cells));
+    }
+    assert_eq!(sizes.first(), sizes.last());
 }

@@ -5,15 +5,15 @@
 //! implementation of [`Holding`] or [`Relation`] names the type of its value or its members. So
 //! code that reads a cell gets that type, and never matches on the enums.
 
-use super::{Entry, Key, Value};
+use super::{Context, Entry, Key, Value};
+use crate::engine::Typed;
 
 /// A cell that holds a value: the type by which it is read.
-pub(crate) trait Holding: Into<Key> {
-    /// Type of the value.
-    type Value: Clone + 'static;
-
+pub(crate) trait Holding: Typed<Context> + Into<Key> {
     /// Wraps the value for the engine.
-    fn hold(value: Self::Value) -> Value;
+    fn hold(value: Self::Value) -> Value {
+        Self::wrap(value)
+    }
 
     /// Unwraps the value. `None` if it belongs to another kind of cell.
     fn held(value: &Value) -> Option<&Self::Value>;
@@ -56,6 +56,13 @@ macro_rules! define_cells {
                 }
             }
 
+            /// An empty column for the cells of this row.
+            pub(crate) fn column(&self) -> Column<Context> {
+                match self {
+                    $(Key::$name { .. } => Column::of::<$name>(),)+
+                }
+            }
+
             /// How the cell gets its value.
             pub(crate) const fn kind(&self) -> Kind {
                 match self {
@@ -73,6 +80,44 @@ macro_rules! define_cells {
                 fn from(cell: $name) -> Key {
                     let $name $(($($field),+))? = cell;
                     Key::$name $(($($field),+))?
+                }
+            }
+
+            #[allow(clippy::unit_cmp, reason = "a key without fields equals itself")]
+            impl Typed<Context> for $name {
+                type Value = value_of!($form $value);
+
+                fn from_key(key: Key) -> Option<$name> {
+                    match key {
+                        Key::$name $(($($field),+))? => Some($name $(($($field),+))?),
+                        _ => None,
+                    }
+                }
+
+                fn to_key(&self) -> Key {
+                    self.clone().into()
+                }
+
+                fn is(&self, key: &Key) -> bool {
+                    match key {
+                        Key::$name $(($($field),+))? => {
+                            let other = ($($($field,)+)?);
+                            let $name $(($($field),+))? = self;
+                            other == ($($($field,)+)?)
+                        }
+                        _ => false,
+                    }
+                }
+
+                fn wrap(value: Self::Value) -> Value {
+                    Value::$name(value)
+                }
+
+                fn unwrap(value: Value) -> Option<Self::Value> {
+                    match value {
+                        Value::$name(value) => Some(value),
+                        _ => None,
+                    }
                 }
             }
 
@@ -114,12 +159,6 @@ macro_rules! implement {
     };
     ($form:ident $name:ident $value:ty) => {
         impl Holding for $name {
-            type Value = $value;
-
-            fn hold(value: $value) -> Value {
-                Value::$name(value)
-            }
-
             fn held(value: &Value) -> Option<&$value> {
                 match value {
                     Value::$name(value) => Some(value),

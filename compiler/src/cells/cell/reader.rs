@@ -24,7 +24,7 @@ impl<'a> Reader<'a> {
 
     /// The value of a cell.
     pub(crate) fn read<C: Holding>(&mut self, cell: C) -> Option<&C::Value> {
-        self.value(cell.into()).and_then(C::held)
+        self.value(cell)
     }
 
     /// Returns true if a cell holds `true`.
