@@ -254,16 +254,18 @@ impl Conjunct {
 pub(crate) fn minimized(mut conjuncts: Vec<Conjunct>) -> Vec<Conjunct> {
     conjuncts.sort();
     conjuncts.dedup();
-    if conjuncts.len() > MAX_COMPARED {
+    if !(2..=MAX_COMPARED).contains(&conjuncts.len()) {
         return conjuncts;
     }
-    let is_needed = |conjunct: &&Conjunct| {
+    let is_needed = |conjunct: &Conjunct| {
         // Two different conjuncts never cover each other, so at least one of them stays.
         !conjuncts
             .iter()
-            .any(|other| other != *conjunct && other.covers(conjunct))
+            .any(|other| other != conjunct && other.covers(conjunct))
     };
-    conjuncts.iter().filter(is_needed).cloned().collect()
+    let mut needed = Vec::from_iter(conjuncts.iter().map(is_needed)).into_iter();
+    conjuncts.retain(|_| needed.next() == Some(true));
+    conjuncts
 }
 
 impl fmt::Display for Conjunct {

@@ -137,13 +137,15 @@ pub(crate) fn lower(
         base,
         lowered: Lowered::default(),
     };
-    for conjunct in &form.conjuncts {
+    // The last user gets the actions without a copy.
+    let mut copies = std::iter::repeat_n(actions, form.conjuncts.len() + form.products.len());
+    for (conjunct, actions) in form.conjuncts.iter().zip(&mut copies) {
         if let Some(matches) = lowering.matches(conjunct, names) {
-            lowering.push(matches, actions.clone());
+            lowering.push(matches, actions);
         }
     }
-    for product in &form.products {
-        lowering.product(product, &actions, names);
+    for (product, actions) in form.products.iter().zip(copies) {
+        lowering.product(product, actions, names);
     }
     Ok(lowering.lowered)
 }
@@ -190,7 +192,7 @@ impl Lowering<'_> {
 
     /// Adds a conjunctive match (ovs-fields(7)): a flow for each member of each set, and a flow
     /// that matches `conj_id` and runs the actions.
-    fn product(&mut self, product: &Product, actions: &[OfAction], names: &mut dyn Names) {
+    fn product(&mut self, product: &Product, actions: Vec<OfAction>, names: &mut dyn Names) {
         let mut clauses = Vec::new();
         for dimension in &product.dimensions {
             let members = dimension
@@ -216,10 +218,7 @@ impl Lowering<'_> {
                 self.push(member, vec![OfAction::Conjunction { id, clause, n }]);
             }
         }
-        self.push(
-            common.exact(OfField::ConjId, u128::from(id)),
-            actions.to_vec(),
-        );
+        self.push(common.exact(OfField::ConjId, u128::from(id)), actions);
     }
 
     /// Returns an identity and an ID for the next conjunctive match of this logical flow. Both

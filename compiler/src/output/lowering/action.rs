@@ -39,14 +39,14 @@ fn lower_list(
 ) -> Result<Vec<OfAction>, LowerError> {
     let mut lowered = Vec::new();
     for (index, action) in actions.iter().enumerate() {
-        let mut one = Vec::new();
-        lower_one(flow, action, names, &mut one)?;
+        let start = lowered.len();
+        lower_one(flow, action, names, &mut lowered)?;
         // Later tables may change the packet. If this flow has more actions, they must not see
         // these changes, so wrap the jump in `clone`.
         let is_last = index.saturating_add(1) == actions.len();
-        match hands_over(action) && !is_last {
-            true => lowered.push(OfAction::Clone(one)),
-            false => lowered.append(&mut one),
+        if hands_over(action) && !is_last {
+            let one = lowered.split_off(start);
+            lowered.push(OfAction::Clone(one));
         }
     }
     Ok(lowered)
