@@ -75,14 +75,14 @@ impl Zones {
 
     /// Starts a compilation, which includes all ports that are bound now.
     pub(super) fn begin(&mut self) {
-        self.compiling.append(&mut self.waiting);
+        self.compiling.extend(std::mem::take(&mut self.waiting));
     }
 
     /// Ends a compilation. Returns the zones of each node that must be flushed before its flows are
     /// sent.
     pub(super) fn take_stale(&mut self) -> BTreeMap<NodeName, BTreeSet<Ofport>> {
         let mut stale: BTreeMap<NodeName, BTreeSet<Ofport>> = BTreeMap::new();
-        for arrival in self.compiling.drain(..) {
+        for arrival in std::mem::take(&mut self.compiling) {
             let Arrival {
                 node,
                 ofport,

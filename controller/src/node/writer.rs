@@ -57,7 +57,7 @@ impl Writer {
         let messages = rest.unwrap_or_else(|| {
             let queued = std::mem::take(queue).into_iter();
             let messages: Box<dyn Iterator<Item = Bytes> + Send> =
-                Box::new(queued.flat_map(Outgoing::into_messages));
+                Box::new(queued.flat_map(|it| it.into_blocks(BLOCK)));
             messages.peekable()
         });
         self.busy = Some((write_portion(sender, messages).boxed(), now));
@@ -98,6 +98,8 @@ async fn write_portion(mut sender: Sender, mut messages: Messages) -> Outcome {
     Ok((Output { sender, rest }, bytes))
 }
 
+/// Bytes of messages that are encoded at a time.
+const BLOCK: usize = 15 << 10;
 /// In bytes. Encoding and encrypting it takes less than a millisecond.
 const PORTION: usize = 256 << 10;
 

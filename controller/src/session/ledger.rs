@@ -12,7 +12,8 @@
 //! that the switch lacks entirely is planned as a whole, and everything else key by key.
 //!
 //! Invariants:
-//! - `installed` and `foreign` have no common key.
+//! - `installed` and `foreign` have no common key, and `current` shares none with `desired` or
+//!   `installed`.
 //! - After a plan is applied, there is nothing to plan.
 //! - A refused entry is planned again only after it has changed, or after a new connection or
 //!   [`Ledger::retry`].
@@ -53,9 +54,11 @@ pub struct Ledger<V: Keyed> {
     /// Number of entries in the whole layers of the bundle in flight. They count as installed for
     /// plans.
     in_flight: usize,
-    /// Desired entries that are in no layer.
+    /// Entries that are desired and installed, and in no layer. Nearly all own entries are here.
+    current: FxHashSet<ByKey<V>>,
+    /// Other desired entries that are in no layer.
     desired: FxHashSet<ByKey<V>>,
-    /// Installed entries that no layer accounts for.
+    /// Other installed entries that no layer accounts for.
     installed: FxHashSet<ByKey<V>>,
     /// Keys of entries on the switch that are wrong or not desired.
     foreign: FxHashSet<V::Key>,
@@ -109,6 +112,7 @@ where
 {
     /// Sets the desired entry of a key. `None` removes it.
     pub fn want(&mut self, key: &V::Key, entry: Option<Arc<V>>) {
+        self.split(key);
         match entry {
             // `insert` would keep the old entry, because keys are equal.
             Some(entry) => drop(self.desired.replace(ByKey(entry))),
@@ -123,12 +127,39 @@ where
         let replaced = self.layers.replace(layers);
         // The switch still has the entries that left a layer. They are listed as installed, so that
         // the next plan replaces or removes them.
-        let displaced = replaced.displaced.into_iter();
-        self.installed.extend(displaced.map(ByKey));
+        self.list_installed(replaced.displaced);
         replaced
             .keys
             .iter()
             .for_each(|key| self.desire_changed(key));
+    }
+
+    /// Lists entries as installed, unless another one is listed with their key.
+    fn list_installed(&mut self, entries: Vec<Arc<V>>) {
+        let others = entries
+            .into_iter()
+            .filter(|it| !self.current.contains(it.key()));
+        self.installed.extend(others.map(ByKey));
+    }
+
+    /// Lists a current entry as desired and as installed, so that one of the two can change.
+    fn split(&mut self, key: &V::Key) {
+        if let Some(entry) = self.current.take(key) {
+            self.installed.insert(entry.clone());
+            self.desired.insert(entry);
+        }
+    }
+
+    /// Lists an entry as installed, in the place of any other with its key.
+    fn install(&mut self, entry: Arc<V>) {
+        let key = entry.key();
+        if (self.desired.get(key)).is_some_and(|it| Arc::ptr_eq(&it.0, &entry)) {
+            self.desired.remove(key);
+            self.installed.remove(key);
+            self.current.insert(ByKey(entry));
+        } else {
+            self.installed.replace(ByKey(entry));
+        }
     }
 
     fn desire_changed(&mut self, key: &V::Key) {
@@ -141,21 +172,25 @@ where
     /// Returns the desired entry of a key.
     #[must_use]
     pub fn wanted(&self, key: &V::Key) -> Option<&Arc<V>> {
-        let own = self.desired.get(key).map(|entry| &entry.0);
-        own.or_else(|| self.layers.wanted(key))
+        let own = self.current.get(key).or_else(|| self.desired.get(key));
+        own.map(|entry| &entry.0)
+            .or_else(|| self.layers.wanted(key))
     }
 
     /// Returns the installed entry of a key, if it is known.
     #[must_use]
     pub fn installed(&self, key: &V::Key) -> Option<&Arc<V>> {
-        let own = self.installed.get(key).map(|entry| &entry.0);
-        own.or_else(|| self.layers.installed(key))
+        let own = self.current.get(key).or_else(|| self.installed.get(key));
+        own.map(|entry| &entry.0)
+            .or_else(|| self.layers.installed(key))
     }
 
     /// Discards the installed entries, because the switch is about to be read.
     pub fn begin_reading(&mut self) {
         self.layers.begin_reading();
         self.in_flight = 0;
+        std::mem::swap(&mut self.desired, &mut self.current);
+        self.desired.extend(self.current.drain());
         self.installed.clear();
         self.foreign.clear();
         self.dirty = Dirty::All;
@@ -180,9 +215,10 @@ where
     /// Like [`Ledger::found`], but does nothing if the entry is not the desired one.
     fn found_desired(&mut self, key: &V::Key, is_same: impl FnOnce(&V) -> bool) -> bool {
         visit();
+        self.split(key);
         if let Some(own) = self.desired.get(key) {
-            let own = is_same(&own.0).then(|| own.clone());
-            return own.map(|own| self.installed.insert(own)).is_some();
+            let own = is_same(&own.0).then(|| Arc::clone(&own.0));
+            return own.map(|own| self.install(own)).is_some();
         }
         let shared = self.layers.wanted(key).filter(|it| is_same(it)).cloned();
         shared.map(|shared| self.layers.found(shared)).is_some()
@@ -215,8 +251,13 @@ where
     pub(super) fn plan_layers(&mut self, may_send_whole: bool) -> Vec<Layer<V::Key, V>> {
         // These entries were read from the switch, and have left their layer since.
         let outdated = self.layers.end_reading();
-        self.installed.extend(outdated.into_iter().map(ByKey));
-        let held = || self.installed.iter().map(|entry| entry.0.key());
+        self.list_installed(outdated);
+        let held = || {
+            self.installed
+                .iter()
+                .chain(&self.current)
+                .map(|entry| entry.0.key())
+        };
         let mut whole = self.layers.take_absent(|layer| match may_send_whole {
             true => {
                 let keys = held().chain(&self.foreign).chain(self.refused.keys());
@@ -235,14 +276,20 @@ where
     /// Notes that the switch has answered the bundle in flight.
     pub(super) fn landed(&mut self) {
         self.in_flight = 0;
-        // After a layer was sent key by key, or has gone, these tables have room for all of it.
+        self.shrink();
+    }
+
+    /// Releases the room that a read, a large bundle or a layer that has gone has left in tables.
+    fn shrink(&mut self) {
         self.layers.shrink();
+        self.desired.shrink_to(self.desired.len() * 2);
         self.installed.shrink_to(self.installed.len() * 2);
         self.foreign.shrink_to(self.foreign.len() * 2);
     }
 
     /// Returns the differences, ordered by key, and marks them as planned.
     pub fn plan(&mut self) -> Vec<Change<V>> {
+        self.shrink();
         let mut keys: Vec<V::Key> = Vec::new();
         match std::mem::replace(&mut self.dirty, Dirty::Some(BTreeSet::new())) {
             Dirty::Some(dirty) => keys.extend(dirty),
@@ -282,8 +329,9 @@ where
     pub fn applied(&mut self, change: &Change<V>) {
         self.foreign.remove(change.key());
         self.layers.uninstall(change.key());
+        self.split(change.key());
         match change {
-            Change::Put { entry, .. } => drop(self.installed.replace(ByKey(entry.clone()))),
+            Change::Put { entry, .. } => self.install(Arc::clone(entry)),
             Change::Remove(key) => drop(self.installed.remove(key)),
         }
         self.move_to_layer(change.key());
@@ -334,6 +382,7 @@ where
     /// Marks the installed entry of a key as unknown, because the switch has another one than
     /// expected.
     pub fn distrust(&mut self, key: &V::Key) {
+        self.split(key);
         self.installed.remove(key);
         self.layers.uninstall(key);
         self.foreign.insert(key.clone());
@@ -351,8 +400,9 @@ where
     pub fn counts(&self) -> Counts {
         let (desired, installed) = self.layers.counts();
         Counts {
-            desired: self.desired.len() + desired,
-            installed: (self.installed.len() + installed).saturating_sub(self.in_flight),
+            desired: self.current.len() + self.desired.len() + desired,
+            installed: (self.current.len() + self.installed.len() + installed)
+                .saturating_sub(self.in_flight),
             refused: self.refused.len(),
         }
     }
@@ -388,6 +438,7 @@ impl<V: Keyed> Default for Ledger<V> {
         Ledger {
             layers: Layers::default(),
             in_flight: 0,
+            current: FxHashSet::default(),
             desired: FxHashSet::default(),
             installed: FxHashSet::default(),
             foreign: FxHashSet::default(),

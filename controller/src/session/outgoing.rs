@@ -92,15 +92,32 @@ impl Outgoing {
 
     /// Returns the messages, encoded on demand. Those of a layer come several at a time.
     pub fn into_messages(self) -> impl Iterator<Item = Bytes> + Send {
-        self.0.into_iter().flat_map(|piece| {
-            let (messages, layer) = match piece {
-                Piece::Ready(messages) => (Some(messages), None),
-                Piece::Bundled { bundle, xid, inner } => {
-                    let message = BundleAdd::wrap(bundle, xid, &inner);
-                    (Some(message.expect("push_bundled has checked it")), None)
-                }
-                Piece::Layer(layer) => (None, Some(layer)),
-            };
+        self.into_blocks(0)
+    }
+
+    /// Like [`Outgoing::into_messages`], but joins the messages of a bundle until they have this
+    /// number of bytes.
+    pub(crate) fn into_blocks(self, bytes: usize) -> impl Iterator<Item = Bytes> + Send {
+        let mut pieces = self.0.into_iter().peekable();
+        let next = move || {
+            let mut block = Vec::new();
+            while let Some(Piece::Bundled { bundle, xid, inner }) = pieces.peek()
+                && block.len() <= bytes
+            {
+                append_bundled(&mut block, *bundle, *xid, inner)
+                    .expect("push_bundled has checked it");
+                pieces.next();
+            }
+            if !block.is_empty() {
+                return Some((Some(block.into()), None));
+            }
+            match pieces.next()? {
+                Piece::Ready(messages) => Some((Some(messages), None)),
+                Piece::Layer(layer) => Some((None, Some(layer))),
+                Piece::Bundled { .. } => unreachable!("the loop has taken it"),
+            }
+        };
+        std::iter::from_fn(next).flat_map(|(messages, layer)| {
             let of_layer = layer.into_iter().flat_map(WholeLayer::into_messages);
             messages.into_iter().chain(of_layer)
         })

@@ -140,6 +140,21 @@ fn a_refused_entry_is_not_planned_again_until_it_changes() {
     );
 }
 
+#[test]
+fn an_entry_that_the_switch_has_is_listed_once() {
+    let mut ledger = Ledger::default();
+    let sizes = |it: &Ledger<Entry>| [&it.current, &it.desired, &it.installed].map(|it| it.len());
+    (0..3).for_each(|key| drop(want(&mut ledger, key, "a")));
+    apply(&mut ledger);
+    assert_eq!(sizes(&ledger), [3, 0, 0]);
+    want(&mut ledger, 1, "b");
+    ledger.begin_reading();
+    ledger.found(0, |_| true);
+    ledger.found(1, |_| false);
+    assert_eq!(apply(&mut ledger), ["replace 1 b", "add 2 a"]);
+    assert_eq!(sizes(&ledger), [3, 0, 0]);
+}
+
 proptest! {
     #[test]
     fn after_a_plan_is_applied_the_switch_has_the_desired_entries(
