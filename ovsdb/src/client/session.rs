@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use serde::ser::{Serialize, SerializeSeq as _, Serializer};
 use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
 use tracing::debug;
@@ -341,14 +342,11 @@ impl Session {
                 }
             }
             Command::Transact { operations, reply } => {
-                let params =
-                    std::iter::once(json!(self.database)).chain(operations.iter().map(with_uuid));
-                let params: Vec<Value> = params.collect();
-                self.send(
-                    "transact",
-                    &params.into(),
-                    Pending::Transact { operations, reply },
-                );
+                let id = self.take_id();
+                let params = Transaction(&self.database, &operations);
+                jsonrpc::write_request(&mut self.out, "transact", &params, &json!(id));
+                self.pending
+                    .insert(id, Pending::Transact { operations, reply });
             }
             Command::Monitor { tables, reply } => {
                 if let Err(error) = self.check_names(&tables) {
@@ -609,10 +607,15 @@ impl Session {
     }
 
     fn send(&mut self, method: &str, params: &Value, pending: Pending) {
-        let id = self.next_id;
-        self.next_id = self.next_id.saturating_add(1);
+        let id = self.take_id();
         jsonrpc::write_request(&mut self.out, method, params, &json!(id));
         self.pending.insert(id, pending);
+    }
+
+    fn take_id(&mut self) -> u64 {
+        let id = self.next_id;
+        self.next_id = id.saturating_add(1);
+        id
     }
 
     fn refused(&self, method: &'static str, error: impl ToString) -> Error {
@@ -647,16 +650,18 @@ impl Command {
     }
 }
 
-/// The operation as JSON. A select also asks for `_uuid`, because its result has the rows'
-/// identities.
-fn with_uuid(operation: &Operation) -> Value {
-    let mut json = operation.to_json();
-    if let (Operation::Select { .. }, Some(Value::Array(columns))) =
-        (operation, json.get_mut("columns"))
-    {
-        columns.push(json!("_uuid"));
+/// The parameters of `transact`: the name of the database, and the operations.
+struct Transaction<'a>(&'a str, &'a [Operation]);
+
+impl Serialize for Transaction<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut params = serializer.serialize_seq(None)?;
+        params.serialize_element(self.0)?;
+        for operation in self.1 {
+            params.serialize_element(&operation.as_request())?;
+        }
+        params.end()
     }
-    json
 }
 
 fn transaction_id(value: &Value) -> Result<Uuid, String> {

@@ -6,6 +6,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use serde_json::{Map as Object, Value, json};
 
 use crate::database::Refusal;
@@ -195,78 +196,104 @@ fn operation_from_json(
 impl Operation {
     /// Prints the operation.
     pub fn to_json(&self) -> Value {
-        let mut object = Object::new();
-        let mut put = |name: &str, value: Value| drop(object.insert(name.to_owned(), value));
-        put("op", json!(self.name()));
-        if let Some(table) = self.table() {
-            put("table", json!(**table));
+        let asks_for_uuid = false;
+        json!(Printed(self, asks_for_uuid))
+    }
+
+    /// Returns the operation as a client sends it. A select also asks for `_uuid`, because its
+    /// result has the rows' identities.
+    #[cfg(feature = "io")]
+    pub(crate) fn as_request(&self) -> impl Serialize {
+        Printed(self, matches!(self, Operation::Select { .. }))
+    }
+}
+
+/// An operation, and whether `_uuid` follows its columns.
+struct Printed<'a>(&'a Operation, bool);
+
+impl Serialize for Printed<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Printed(operation, asks_for_uuid) = *self;
+        let mut object = serializer.serialize_map(None)?;
+        object.serialize_entry("op", operation.name())?;
+        if let Some(table) = operation.table() {
+            object.serialize_entry("table", &**table)?;
         }
         if let Operation::Select { conditions, .. }
         | Operation::Update { conditions, .. }
         | Operation::Mutate { conditions, .. }
         | Operation::Delete { conditions, .. }
-        | Operation::Wait { conditions, .. } = self
+        | Operation::Wait { conditions, .. } = operation
         {
-            put("where", conditions.iter().map(Condition::to_json).collect());
+            object.serialize_entry("where", &List(conditions.iter().map(PrintedCondition)))?;
         }
-        if let Operation::Select {
-            columns: Some(columns),
-            ..
-        }
-        | Operation::Wait {
-            columns: Some(columns),
-            ..
-        } = self
+        if let Operation::Select { columns, .. } | Operation::Wait { columns, .. } = operation
+            && let Some(columns) = columns
         {
-            put(
-                "columns",
-                columns.iter().map(|column| json!(**column)).collect(),
-            );
+            let columns = columns.iter().map(|column| &**column);
+            let uuid = asks_for_uuid.then_some("_uuid");
+            object.serialize_entry("columns", &List(columns.chain(uuid)))?;
         }
-        match self {
+        match operation {
             Operation::Insert { uuid, row, .. } => {
                 if let Some(uuid) = uuid {
-                    put("uuid", json!(uuid));
+                    object.serialize_entry("uuid", uuid)?;
                 }
-                put("row", json!(row));
+                object.serialize_entry("row", row)?;
             }
-            Operation::Update { row, .. } => put("row", json!(row)),
-            Operation::Mutate { mutations, .. } => put(
-                "mutations",
-                mutations.iter().map(Mutation::to_json).collect(),
-            ),
+            Operation::Update { row, .. } => object.serialize_entry("row", row)?,
+            Operation::Mutate { mutations, .. } => {
+                let mutations = List(mutations.iter().map(Mutation::printed));
+                object.serialize_entry("mutations", &mutations)?;
+            }
             Operation::Wait {
                 until,
                 rows,
                 timeout_ms,
                 ..
             } => {
-                put(
-                    "until",
-                    json!(if *until == Until::Equal { "==" } else { "!=" }),
-                );
-                put("rows", json!(rows));
+                let until = if *until == Until::Equal { "==" } else { "!=" };
+                object.serialize_entry("until", until)?;
+                object.serialize_entry("rows", rows)?;
                 if let Some(timeout_ms) = timeout_ms {
-                    put("timeout", json!(timeout_ms));
+                    object.serialize_entry("timeout", timeout_ms)?;
                 }
             }
-            Operation::Commit { durable } => put("durable", json!(durable)),
-            Operation::Comment(comment) => put("comment", json!(comment)),
-            Operation::Assert { lock } => put("lock", json!(lock)),
+            Operation::Commit { durable } => object.serialize_entry("durable", durable)?,
+            Operation::Comment(comment) => object.serialize_entry("comment", comment)?,
+            Operation::Assert { lock } => object.serialize_entry("lock", lock)?,
             Operation::Select { .. } | Operation::Delete { .. } | Operation::Abort => {}
         }
-        object.into()
+        object.end()
+    }
+}
+
+/// The items of an iterator, as an array.
+struct List<I>(I);
+
+impl<I: Iterator<Item: Serialize> + Clone> Serialize for List<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
+    }
+}
+
+struct PrintedCondition<'a>(&'a Condition);
+
+impl Serialize for PrintedCondition<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let PrintedCondition(it) = self;
+        match it.function {
+            Function::True => serializer.serialize_bool(true),
+            Function::False => serializer.serialize_bool(false),
+            _ => (&*it.column, it.function.name(), &it.value).serialize(serializer),
+        }
     }
 }
 
 impl Condition {
     /// Prints the condition.
     pub fn to_json(&self) -> Value {
-        match self.function {
-            Function::True => json!(true),
-            Function::False => json!(false),
-            _ => json!([*self.column, self.function.name(), self.value]),
-        }
+        json!(PrintedCondition(self))
     }
 
     /// Decodes a condition on a table's rows.
@@ -307,7 +334,11 @@ impl Condition {
 impl Mutation {
     /// Prints the mutation.
     pub fn to_json(&self) -> Value {
-        json!([*self.column, self.mutator.name(), self.value])
+        json!(self.printed())
+    }
+
+    fn printed(&self) -> (&str, &str, &Datum) {
+        (&self.column, self.mutator.name(), &self.value)
     }
 }
 
