@@ -61,8 +61,10 @@ pub(super) type Rank = (Origin, Option<String>, ServiceId);
 /// The claims of all Services, indexed by claim and by Service.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
-    claimants: BTreeMap<Claim, BTreeSet<Rank>>,
-    of: BTreeMap<ServiceId, BTreeMap<Claim, Rank>>,
+    /// The lists here and below are sorted. Most have one or two entries, and a tree would reserve
+    /// room for eleven.
+    claimants: BTreeMap<Claim, Vec<Rank>>,
+    of: BTreeMap<ServiceId, Vec<(Claim, Rank)>>,
     /// Addresses that have lost their last claimant since [`Claims::take_released`].
     released: BTreeSet<IpAddr>,
 }
@@ -76,7 +78,7 @@ impl Claims {
         created: Option<&String>,
         claims: BTreeMap<Claim, Origin>,
     ) -> BTreeSet<ServiceId> {
-        let now: BTreeMap<Claim, Rank> = claims
+        let now: Vec<(Claim, Rank)> = claims
             .into_iter()
             .map(|(claim, origin)| (claim, (origin, created.cloned(), service.clone())))
             .collect();
@@ -86,11 +88,11 @@ impl Claims {
         };
         let before = before.unwrap_or_default();
         let mut affected = BTreeSet::new();
-        let is_new = |(claim, rank): &(&Claim, &Rank)| before.get(*claim) != Some(*rank);
-        let is_gone = |(claim, rank): &(&Claim, &Rank)| now.get(*claim) != Some(*rank);
+        let is_new = |it: &&(Claim, Rank)| before.binary_search(it).is_err();
+        let is_gone = |it: &&(Claim, Rank)| now.binary_search(it).is_err();
         for (claim, rank) in before.iter().filter(is_gone) {
             if let Some(ranks) = self.claimants.get_mut(claim) {
-                ranks.remove(rank);
+                ranks.retain(|it| it != rank);
                 affected.extend(ranks.iter().map(|(_, _, other)| other.clone()));
                 if ranks.is_empty() {
                     self.claimants.remove(claim);
@@ -100,10 +102,11 @@ impl Claims {
         for (claim, rank) in now.iter().filter(is_new) {
             let ranks = self.claimants.entry(claim.clone()).or_default();
             affected.extend(ranks.iter().map(|(_, _, other)| other.clone()));
-            ranks.insert(rank.clone());
+            ranks.reserve_exact(1);
+            ranks.insert(ranks.partition_point(|it| it < rank), rank.clone());
         }
         let is_free = |claim: &&Claim| !self.claimants.contains_key(*claim);
-        for claim in before.keys().filter(is_free) {
+        for claim in before.iter().map(|(claim, _)| claim).filter(is_free) {
             if let Claim::Address(address) | Claim::External(address) = claim {
                 self.released.insert(*address);
             }
@@ -131,13 +134,17 @@ impl Claims {
 
     /// Returns the rank of a Service among the claimants, or `None` if it is not one of them.
     pub(super) fn rank(&self, service: &ServiceId, claim: &Claim) -> Option<&Rank> {
-        self.of.get(service)?.get(claim)
+        let claims = self.of.get(service)?;
+        let at = claims
+            .binary_search_by_key(&claim, |(known, _)| known)
+            .ok()?;
+        claims.get(at).map(|(_, rank)| rank)
     }
 
     /// Returns the external addresses that a Service claims.
     pub(super) fn external_of(&self, service: &ServiceId) -> Vec<IpAddr> {
-        let claims = self.of.get(service).into_iter().flat_map(BTreeMap::keys);
-        let addresses = claims.filter_map(|claim| match claim {
+        let claims = self.of.get(service).into_iter().flatten();
+        let addresses = claims.filter_map(|(claim, _)| match claim {
             Claim::External(address) => Some(*address),
             _ => None,
         });

@@ -169,6 +169,7 @@ impl Slice {
                 read.problems.push((path, message));
             }
         }
+        read.endpoints.shrink_to_fit();
         Some(read)
     }
 
