@@ -48,6 +48,15 @@ impl Cluster {
                 tracing::warn!(node = %refusal.node, lsp = %refusal.port, "{refusal}");
             }
         }
+        let bound = decisions
+            .bindings
+            .iter()
+            .filter(|(_, it)| it.is_some())
+            .count();
+        if bound > LISTED_MAX {
+            tracing::info!(ports = bound, "ports bound");
+        }
+        let are_listed = bound <= LISTED_MAX;
         for (port, bound) in decisions.bindings {
             self.nested.moved(&port);
             let before = self.bound.remove(&port);
@@ -65,7 +74,7 @@ impl Cluster {
             }
             match bound {
                 Some(bound) => {
-                    if self.is_binding_logged(&bound.node, now) {
+                    if are_listed && self.is_binding_logged(&bound.node, now) {
                         tracing::info!(
                             lsp = %port, node = %bound.node, interface = %bound.interface, ofport = bound.ofport.get(), "port bound"
                         );
@@ -113,3 +122,7 @@ impl Cluster {
         }
     }
 }
+
+/// Most ports that one step binds with a log line for each. More come at once when a controller
+/// starts, and get one line together.
+const LISTED_MAX: usize = 32;
