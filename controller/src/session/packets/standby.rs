@@ -28,8 +28,8 @@ use crate::session::request;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(in crate::session) struct Standby {
-    /// The connections of each egress address.
-    translations: BTreeMap<DirectiveKey, CtFlush>,
+    /// The egress addresses, each after the conntrack zone that translates to it.
+    translations: BTreeMap<DirectiveKey, (u16, IpAddr)>,
     /// The held addresses that have preferred candidates.
     deferring: BTreeMap<DirectiveKey, HeldAddress>,
     /// The ports of the switch that are live.
@@ -65,8 +65,8 @@ impl Standby {
     /// waited in the network, it shows that the connection works.
     pub(in crate::session) fn listed(&mut self, ports: &[PortDesc], now: Instant) {
         if self.absence.take_if(|it| *it == Absence::Calling).is_some() {
-            let all = Vec::from_iter(self.translations.values().map(|it| self.widened(it)));
-            self.flushes.extend(all);
+            let all = self.all_flushes().into_iter();
+            self.flushes.extend(all.map(|(_, flush)| flush));
         }
         self.observe(ports, now);
     }
@@ -98,18 +98,23 @@ impl Standby {
         self.due = has_work.then(|| now + DELAY);
     }
 
-    /// Returns a flush of the whole zone, unless another address shares it. The userspace datapath
-    /// skips some entries if it has to select many.
-    fn widened(&self, connections: &CtFlush) -> CtFlush {
-        let zone = connections.zone;
-        let mut others = self.translations.values().filter(|it| *it != connections);
-        match zone.is_none() || others.any(|it| it.zone == zone) {
-            true => connections.clone(),
-            false => CtFlush {
-                zone,
-                ..CtFlush::default()
-            },
+    /// Returns each egress address with its flush. That covers the whole zone, unless another
+    /// address shares it. The userspace datapath skips some entries if it has to select many.
+    fn all_flushes(&self) -> Vec<(IpAddr, CtFlush)> {
+        let mut addresses_in: BTreeMap<u16, BTreeSet<IpAddr>> = BTreeMap::new();
+        for (zone, address) in self.translations.values() {
+            addresses_in.entry(*zone).or_default().insert(*address);
         }
+        let flush = |&(zone, address): &(u16, IpAddr)| {
+            let mut flush = CtFlush {
+                zone: Some(zone),
+                ..CtFlush::default()
+            };
+            let is_shared = addresses_in.get(&zone).is_some_and(|it| it.len() > 1);
+            flush.reply.destination = is_shared.then_some(address);
+            (address, flush)
+        };
+        self.translations.values().map(flush).collect()
     }
 
     /// Returns the addresses for which this node is a standby now.
@@ -126,12 +131,7 @@ impl Sender for Standby {
             self.translations.remove(key).is_some() | self.deferring.remove(key).is_some();
         match new {
             Some(&Directive::Translate(zone, address)) => {
-                let mut connections = CtFlush {
-                    zone: Some(zone),
-                    ..CtFlush::default()
-                };
-                connections.reply.destination = Some(address);
-                self.translations.insert(key.clone(), connections);
+                self.translations.insert(key.clone(), (zone, address));
             }
             Some(Directive::Hold(held)) if !held.preferred.is_empty() => {
                 self.deferring.insert(key.clone(), held.clone());
@@ -175,12 +175,9 @@ impl Sender for Standby {
             effects.push(list_ports());
         }
         let elsewhere = self.held_elsewhere();
-        for connections in self.translations.values() {
-            if let Some(address) = connections.reply.destination
-                && elsewhere.contains(&address)
-                && self.clean.insert(address)
-            {
-                self.flushes.push(self.widened(connections));
+        for (address, flush) in self.all_flushes() {
+            if elsewhere.contains(&address) && self.clean.insert(address) {
+                self.flushes.push(flush);
             }
         }
     }
