@@ -118,14 +118,10 @@ pub async fn write_flows(node: &Node, count: u32, each: u32) -> Result<()> {
     for first in (0..count).step_by(each.try_into()?) {
         let numbers = first..count.min(first.saturating_add(each));
         std::fs::write(&file, String::from_iter(numbers.map(flow)))?;
-        // The later option wins. In a guest, `ovs-ofctl` needs up to a millisecond for each flow.
-        let patience = scaled(Duration::from_secs(10) + Duration::from_millis(each.into()));
-        let (timeout, file) = (
-            format!("--timeout={}", patience.as_secs()),
-            file.to_string_lossy(),
-        );
-        node.ofctl(&[&timeout, "--bundle", "add-flows", "%", &file])
-            .await?;
+        // In a guest, `ovs-ofctl` needs up to a millisecond for each flow.
+        let limit = Duration::from_secs(10) + Duration::from_millis(each.into());
+        let arguments = ["--bundle", "add-flows", "%", &file.to_string_lossy()];
+        node.ofctl_within(limit, &arguments).await?;
     }
     Ok(())
 }

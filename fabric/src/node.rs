@@ -248,7 +248,7 @@ impl Node {
     /// If it fails; the message has its standard error.
     pub async fn vsctl(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let database = format!("--db=unix:{}", self.ovsdb().display());
-        let timeout = tool_timeout();
+        let timeout = tool_timeout(PATIENCE);
         let mut all = vec![database.as_str(), &timeout];
         all.extend(arguments);
         self.run("ovs-vsctl", &all).await
@@ -286,8 +286,17 @@ impl Node {
     /// # Errors
     /// If it fails; the message has its standard error.
     pub async fn ofctl(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        self.ofctl_within(PATIENCE, arguments).await
+    }
+
+    /// Like [`Node::ofctl`], with a time limit that is scaled like all others.
+    pub(crate) async fn ofctl_within(
+        &self,
+        limit: Duration,
+        arguments: &[&str],
+    ) -> anyhow::Result<String> {
         let bridge = format!("unix:{}", self.openflow().display());
-        let timeout = tool_timeout();
+        let timeout = tool_timeout(limit);
         let mut all = vec!["-O", "OpenFlow15", &timeout];
         all.extend(arguments.iter().map(|argument| {
             if *argument == "%" {
@@ -545,8 +554,8 @@ pub fn underlay_ipv6(number: u8) -> Ipv6Addr {
 }
 
 /// Timeout option of `ovs-vsctl` and `ovs-ofctl`.
-fn tool_timeout() -> String {
-    format!("--timeout={}", scaled(PATIENCE).as_secs())
+fn tool_timeout(limit: Duration) -> String {
+    format!("--timeout={}", scaled(limit).as_secs())
 }
 
 /// `PATH` and the directories of daemons, which a user's `PATH` may lack.
