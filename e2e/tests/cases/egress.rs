@@ -85,7 +85,10 @@ pub(super) async fn the_old_connections_of_a_returning_holder_harm_no_packet() -
             exchange(&mut both).await.context(port).map(|()| both)
         };
         let (mut busy, mut idle) = (open(&far, 20_000).await?, open(&far, 20_001).await?);
-        let ended = [open(&far, 20_002).await?, open(&far, 20_003).await?];
+        let mut ended = Vec::new();
+        for port in 20_002..=20_004 {
+            ended.push(open(&far, port).await?);
+        }
         set_silent(&lab.fabric, "n1", true)?;
         exchange(&mut busy).await.context("after the failover")?;
         for [pod, server] in &mut busy {
@@ -105,6 +108,9 @@ pub(super) async fn the_old_connections_of_a_returning_holder_harm_no_packet() -
         exchange(&mut successor).await.context("another pod")?;
         exchange(&mut idle).await.context("idle")?;
         open(&far, 20_002).await.context("the same pod and port")?;
+        open(&near, 20_004)
+            .await
+            .context("another pod, after the return")?;
 
         // The absence of a standby leaves the holder its entries, so a server can send first.
         set_silent(&lab.fabric, "n2", true)?;
