@@ -10,6 +10,7 @@
 mod answer;
 mod balancers;
 mod cluster;
+mod memory;
 mod platform;
 mod webhooks;
 

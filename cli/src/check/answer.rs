@@ -16,7 +16,7 @@ use weft_inspect::internal::{Report, count, list};
 use super::cluster::Cluster;
 use super::networks::join;
 use super::values::Values;
-use super::{balancers, networks, nodes, platform, rivals, taints, webhooks};
+use super::{balancers, memory, networks, nodes, platform, rivals, taints, webhooks};
 
 /// Runs all checks, and returns their findings with the commands that install weft. `given` has the
 /// values of `--set`.
@@ -41,6 +41,7 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
     webhooks::check(cluster, &mut report);
     nodes::check(cluster, &values, &mut report);
     taints::check(cluster, &values, &mut report);
+    memory::check(cluster, &values, &mut report);
     let configuration = networks::check(cluster, &mut values, &mut report).unwrap_or_default();
     platform::check(cluster, &values, &configuration, &mut report);
     if cluster.has_weft() {

@@ -21,6 +21,8 @@ pub(super) struct Cluster {
     pub(super) proxy_pods: Vec<Value>,
     /// Some of the running pods that are not on the host's network.
     pub(super) pods: Vec<Value>,
+    /// The number of all pods. 0 if the API server has not reported it.
+    pub(super) pod_count: usize,
     pub(super) service_cidrs: Vec<Value>,
     /// The Services of all namespaces. `None` if they were not read.
     pub(super) services: Option<Vec<Value>>,
@@ -34,6 +36,8 @@ pub(super) struct Cluster {
     pub(super) kubeadm: Value,
     /// The ConfigMap `weft`.
     pub(super) settings: Value,
+    /// The Deployment `weft`.
+    pub(super) controller: Value,
     /// The CronJob `weft-setup`.
     pub(super) setup: Value,
     /// Permissions that the installation needs and the user lacks, such as `create namespaces`.

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::Check;
 use super::cluster::{Cluster, items, text};
+use super::memory::length_of;
 use crate::kubectl::NAMESPACE;
 use crate::terminal::in_one_line;
 
@@ -40,6 +41,7 @@ pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
         daemon_sets: all(read("/apis/apps/v1/daemonsets").await),
         proxy_pods: all(read(&proxies).await),
         pods: all(read(PODS).await),
+        pod_count: length_of(&read("/api/v1/pods?limit=1").await),
         service_cidrs: all(read("/apis/networking.k8s.io/v1/servicecidrs").await),
         services: read("/api/v1/services").await["items"].as_array().cloned(),
         pools: all(read("/apis/metallb.io/v1beta1/ipaddresspools").await),
@@ -51,6 +53,10 @@ pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
         api_service: read("/api/v1/namespaces/default/services/kubernetes").await,
         kubeadm: read(&format!("{system}/configmaps/kubeadm-config")).await,
         settings: read(&format!("/api/v1/namespaces/{NAMESPACE}/configmaps/weft")).await,
+        controller: read(&format!(
+            "/apis/apps/v1/namespaces/{NAMESPACE}/deployments/weft"
+        ))
+        .await,
         setup: read(&setup).await,
         denied: Vec::new(),
         gaps,

@@ -1,5 +1,6 @@
 //! Tables of clusters, and what the check answers for each.
 
+mod memory;
 mod surroundings;
 
 use serde_json::{Value, json};
