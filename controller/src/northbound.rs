@@ -26,11 +26,10 @@ use uuid::Uuid;
 use weft_ovsdb::{Datum, Event, Operation, Row, RowChange};
 use weft_schema::column::Value;
 use weft_schema::health_check::Endpoint;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::iface_ids;
 use weft_schema::internal::{RowUpdate, direct};
-use weft_schema::nb::{
-    Connection, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, NbGlobal, Ssl,
-};
+use weft_schema::nb::{Connection, LogicalRouterPort, LogicalSwitch, NbGlobal, Ssl};
 use weft_schema::{Table, keys};
 use weft_untrusted::ProblemQueue;
 
@@ -123,7 +122,7 @@ pub struct Northbound {
 #[derive(Debug)]
 struct Port {
     /// Shared with the compiler. Its `up` may be outdated.
-    row: Arc<LogicalSwitchPort>,
+    row: Arc<PortRow>,
     /// Current value of `up` in the database.
     stored_up: Option<bool>,
     /// Value that `up` should have. `None` until the controller has decided.
@@ -272,7 +271,7 @@ impl Northbound {
     #[must_use]
     pub fn addressing(&self, port: &str) -> Option<Addressing> {
         let port = &*self.named(port)?.row;
-        let given = |key| port.external_ids.get(key).cloned();
+        let given = |key| port.external_ids.get(key).map(str::to_owned);
         // The search for networks reads all ports of the switch, and given addresses need none.
         let networks = || match port.external_ids.contains_key(keys::ADDRESSES) {
             true => Vec::new(),
@@ -284,7 +283,7 @@ impl Northbound {
             addressing.gateways = given(keys::GATEWAYS).unwrap_or_default();
         }
         addressing.further = given(keys::SECONDARY).unwrap_or_default();
-        addressing.peers = port.options.get(keys::PEERS).cloned().unwrap_or_default();
+        addressing.peers = port.options.get(keys::PEERS).unwrap_or_default().to_owned();
         Some(addressing)
     }
 
@@ -332,10 +331,10 @@ impl Northbound {
         let mut operations = Vec::new();
         for uuid in &self.up_pending {
             if let Some(port) = self.ports.get(uuid).filter(|port| port.up.is_some()) {
-                let with = |up| LogicalSwitchPort {
+                let with = |up| PortRow {
                     uuid: *uuid,
                     up,
-                    ..LogicalSwitchPort::default()
+                    ..PortRow::default()
                 };
                 operations.extend(with(port.up).update_from(&with(port.stored_up)));
             }
@@ -368,7 +367,7 @@ impl Northbound {
         let old = self.known.set_or_remove(key, row);
         // The controller's own write returns in this way for every port, and needs no typed row.
         if let (Some(old), Some(new)) = (old, &change.row)
-            && *change.table == *LogicalSwitchPort::NAME
+            && *change.table == *PortRow::NAME
             && self.ports.contains_key(&change.uuid)
             && without_up(&old).eq(without_up(new))
             && let Some(up) = new.get("up").map_or(Some(None), Value::from_datum)
@@ -438,12 +437,7 @@ impl Northbound {
         RowUpdate::from_row_change(&gone)?.ok()
     }
 
-    fn apply_port(
-        &mut self,
-        uuid: Uuid,
-        row: Option<&Arc<LogicalSwitchPort>>,
-        update: &mut Outcome,
-    ) {
+    fn apply_port(&mut self, uuid: Uuid, row: Option<&Arc<PortRow>>, update: &mut Outcome) {
         let old = self.ports.remove(&uuid);
         let mut up = old.as_ref().and_then(|old| old.up);
         let old = old.map(|old| old.row);
@@ -458,13 +452,13 @@ impl Northbound {
             }
         }
         if let Some(peer) = row.and_then(|row| row.options.get(keys::ROUTER_PORT)) {
-            self.peers.entry(peer.clone()).or_default().insert(uuid);
+            self.peers.entry(peer.to_owned()).or_default().insert(uuid);
         }
         self.apply_localnet(uuid, old.as_deref(), row.map(Arc::as_ref));
         if let Some(old) = &old {
             let renamed = row.is_none_or(|row| row.name != old.name);
             if renamed && self.port_names.get(old.name.as_str()) == Some(&uuid) {
-                let name: Arc<str> = old.name.as_str().into();
+                let name = old.name.shared();
                 self.port_names.remove(&name);
                 self.health_checks.touch(&name);
                 self.virtual_ports.touch(&name);
@@ -475,7 +469,7 @@ impl Northbound {
             }
         }
         if let Some(row) = row {
-            let name: Arc<str> = row.name.as_str().into();
+            let name = row.name.shared();
             self.port_names.insert(name.clone(), uuid);
             self.health_checks.touch(&name);
             self.virtual_ports.touch(&name);
@@ -520,16 +514,11 @@ impl Northbound {
         self.ports.get(self.port_names.get(port)?)
     }
 
-    fn port(&self, uuid: &Uuid) -> Option<&LogicalSwitchPort> {
+    fn port(&self, uuid: &Uuid) -> Option<&PortRow> {
         self.ports.get(uuid).map(|port| &*port.row)
     }
 
-    fn apply_localnet(
-        &mut self,
-        uuid: Uuid,
-        old: Option<&LogicalSwitchPort>,
-        new: Option<&LogicalSwitchPort>,
-    ) {
+    fn apply_localnet(&mut self, uuid: Uuid, old: Option<&PortRow>, new: Option<&PortRow>) {
         let (old, new) = (old.and_then(localnet), new.and_then(localnet));
         if old == new {
             return;
@@ -614,7 +603,7 @@ impl Northbound {
         });
         update
             .answers
-            .extend(derived.map(|port| Arc::from(port.name.as_str())));
+            .extend(derived.map(|port| port.name.shared()));
     }
 
     fn router_networks(&self, port: Uuid) -> Vec<String> {
@@ -642,26 +631,26 @@ fn has_network<'a>(mut tables: impl Iterator<Item = &'a Arc<str>>) -> bool {
 }
 
 /// Returns the port that this one is nested in.
-fn parent(port: &LogicalSwitchPort) -> Option<Arc<str>> {
+fn parent(port: &PortRow) -> Option<Arc<str>> {
     let parent = port.parent_name.as_deref().filter(|name| !name.is_empty());
     parent.filter(|_| port.kind.is_empty()).map(Arc::from)
 }
 
 /// Returns name and physical network of an enabled localnet port. `None` for other ports.
-fn localnet(port: &LogicalSwitchPort) -> Option<(Arc<str>, Arc<str>)> {
+fn localnet(port: &PortRow) -> Option<(Arc<str>, Arc<str>)> {
     let network = port.options.get(keys::NETWORK_NAME);
     let network = network.filter(|network| !network.is_empty())?;
     let is_one = port.kind == LOCALNET && port.enabled != Some(false);
-    is_one.then(|| (port.name.as_str().into(), network.as_str().into()))
+    is_one.then(|| (port.name.shared(), network.into()))
 }
 
 /// Returns the terms of a port. `None` if no interface may claim it: it has a type, or is nested.
-fn terms(port: &LogicalSwitchPort) -> Option<Terms> {
+fn terms(port: &PortRow) -> Option<Terms> {
     let option = |key| {
         port.options
-            .get(key)
-            .filter(|text| !text.is_empty())
-            .map(|text| Arc::from(text.as_str()))
+            .shared(key)
+            .filter(|it| !it.is_empty())
+            .cloned()
     };
     (port.kind.is_empty() && parent(port).is_none()).then(|| Terms {
         requested_chassis: option(keys::REQUESTED_CHASSIS),

@@ -23,10 +23,11 @@ use uuid::Uuid;
 use weft_compiler::Binding;
 use weft_compiler::internal::Update;
 use weft_expr::Mac;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::internal::{RowUpdate, SERVICE_NETWORKS};
 use weft_schema::keys;
-use weft_schema::nb::{self, LoadBalancer, LogicalSwitchPort};
+use weft_schema::nb::{self, LoadBalancer};
 
 use crate::gateways::NextHop;
 use crate::shared::ChangeKind;
@@ -39,7 +40,7 @@ type Rows<T> = FxHashMap<Uuid, Arc<T>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
-    pub(crate) ports: Rows<LogicalSwitchPort>,
+    pub(crate) ports: Rows<PortRow>,
     pub(crate) switches: Rows<nb::LogicalSwitch>,
     pub(crate) routers: Rows<nb::LogicalRouter>,
     pub(crate) router_ports: Rows<nb::LogicalRouterPort>,
@@ -57,7 +58,7 @@ pub(crate) struct Directory {
     /// The MAC and the address of each forwarding group.
     pub(crate) forwarding: BTreeMap<Uuid, (Mac, IpAddr)>,
     /// The same rows as `ports`, by name.
-    by_name: FxHashMap<Box<str>, Arc<LogicalSwitchPort>>,
+    by_name: FxHashMap<Arc<str>, Arc<PortRow>>,
     pub(crate) bindings: FxHashMap<Arc<str>, Binding>,
     /// Tunnel addresses.
     pub(crate) node_addresses: BTreeMap<String, IpAddr>,
@@ -66,6 +67,21 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
+    /// Like [`Directory::apply`], without the cost of describing ports.
+    pub(crate) fn apply_quietly(&mut self, input: &Update) {
+        match input {
+            Update::Nb(RowUpdate::LogicalSwitchPort(uuid, row)) => {
+                self.of_nodes.apply(input);
+                self.store_port(*uuid, row.as_ref());
+            }
+            Update::Binding(port, Some(binding)) => {
+                self.of_nodes.apply(input);
+                self.bindings.insert(Arc::clone(port), binding.clone());
+            }
+            _ => drop(self.apply(input)),
+        }
+    }
+
     /// Applies an input, and describes it. `None` if it only follows from another change, as a
     /// switch's list of ports does.
     pub(crate) fn apply(&mut self, input: &Update) -> Option<(ChangeKind, String)> {
@@ -157,27 +173,34 @@ impl Directory {
         }
     }
 
-    fn apply_port(
+    /// Stores or removes a port. Returns the same as [`replace`].
+    fn store_port(
         &mut self,
         uuid: Uuid,
-        new: Option<&Arc<LogicalSwitchPort>>,
-    ) -> Option<(ChangeKind, String)> {
-        let old = self.ports.get(&uuid).cloned();
+        new: Option<&Arc<PortRow>>,
+    ) -> Option<(Arc<PortRow>, &'static str)> {
         // Another row may have taken the name in the same transaction.
-        if let Some(old) = &old
+        if let Some(old) = self.ports.get(&uuid)
             && self.port(&old.name).is_some_and(|named| named.uuid == uuid)
         {
             self.by_name.remove(old.name.as_str());
         }
-        if let Some(new) = new {
-            self.by_name
-                .insert(new.name.as_str().into(), Arc::clone(new));
-        }
-        let (row, verb) = replace(&mut self.ports, uuid, new)?;
+        self.by_name
+            .extend(new.map(|it| (it.name.shared(), Arc::clone(it))));
+        replace(&mut self.ports, uuid, new)
+    }
+
+    fn apply_port(
+        &mut self,
+        uuid: Uuid,
+        new: Option<&Arc<PortRow>>,
+    ) -> Option<(ChangeKind, String)> {
+        let old = self.ports.get(&uuid).cloned();
+        let (row, verb) = self.store_port(uuid, new)?;
         let is_only_up = old.zip(new).is_some_and(|(old, new)| {
             let up = new.up;
             **new
-                == LogicalSwitchPort {
+                == PortRow {
                     up,
                     ..(*old).clone()
                 }
@@ -229,18 +252,14 @@ impl Directory {
     }
 
     /// The port with exactly this name.
-    pub(crate) fn port(&self, name: &str) -> Option<&LogicalSwitchPort> {
+    pub(crate) fn port(&self, name: &str) -> Option<&PortRow> {
         self.by_name.get(name).map(AsRef::as_ref)
     }
 
     /// Returns the first port of a tenant's pod, if the pod reaches one of `peers` through it. A
     /// *tenant* is a namespace with its own router. Its pods use their first port only for their
     /// host and the cluster's DNS.
-    pub(crate) fn port_towards(
-        &self,
-        port: &LogicalSwitchPort,
-        peers: &[IpAddr],
-    ) -> Option<&LogicalSwitchPort> {
+    pub(crate) fn port_towards(&self, port: &PortRow, peers: &[IpAddr]) -> Option<&PortRow> {
         let (namespace, pod) = pod_of(port)?;
         let first = self.port(&keys::pod_port(namespace, pod))?;
         let networks = first.options.get(keys::PEERS)?.split_whitespace();
@@ -255,14 +274,11 @@ impl Directory {
         let names = self
             .ports_of(switch)
             .filter_map(|it| it.options.get(keys::ROUTER_PORT));
-        let named = |name: &String| self.router_ports.values().find(|it| it.name == *name);
+        let named = |name: &str| self.router_ports.values().find(|it| it.name == *name);
         names.filter_map(named).map(AsRef::as_ref).collect()
     }
 
-    pub(crate) fn ports_of(
-        &self,
-        switch: &nb::LogicalSwitch,
-    ) -> impl Iterator<Item = &LogicalSwitchPort> {
+    pub(crate) fn ports_of(&self, switch: &nb::LogicalSwitch) -> impl Iterator<Item = &PortRow> {
         switch
             .ports
             .iter()
@@ -278,7 +294,7 @@ impl Directory {
     }
 
     /// `None` if no interface has the port.
-    pub(crate) fn binding_of(&self, port: &LogicalSwitchPort) -> Option<&Binding> {
+    pub(crate) fn binding_of(&self, port: &PortRow) -> Option<&Binding> {
         self.bindings.get(port.name.as_str())
     }
 
@@ -341,28 +357,28 @@ pub(crate) fn without_common_ends<'a>(
 }
 
 /// Namespace and name of the pod that has a port.
-pub(crate) fn pod_of(port: &LogicalSwitchPort) -> Option<(&str, &str)> {
+pub(crate) fn pod_of(port: &PortRow) -> Option<(&str, &str)> {
     port.external_ids.get(keys::POD)?;
     let mut parts = port.name.split('_');
     parts.next().zip(parts.next())
 }
 
 /// The node of a host's port.
-pub(crate) fn host_of(port: &LogicalSwitchPort) -> Option<&String> {
+pub(crate) fn host_of(port: &PortRow) -> Option<&str> {
     port.options.get(keys::HOST)?;
     port.options.get(keys::REQUESTED_CHASSIS)
 }
 
 /// `shop/web-0`, `node/n1`, or the name of the row.
-pub(crate) fn name_of(port: &LogicalSwitchPort) -> String {
+pub(crate) fn name_of(port: &PortRow) -> String {
     match (pod_of(port), host_of(port)) {
         (Some((namespace, pod)), _) => format!("{namespace}/{pod}"),
         (_, Some(node)) => format!("node/{node}"),
-        _ => port.name.clone(),
+        _ => port.name.to_string(),
     }
 }
 
-pub(crate) fn title_of(port: &LogicalSwitchPort) -> String {
+pub(crate) fn title_of(port: &PortRow) -> String {
     let noun = if pod_of(port).is_some() {
         "pod"
     } else {
@@ -372,8 +388,12 @@ pub(crate) fn title_of(port: &LogicalSwitchPort) -> String {
 }
 
 /// All IP addresses of a port, each with its MAC.
-pub(crate) fn addresses_of(port: &LogicalSwitchPort) -> impl Iterator<Item = (Mac, IpAddr)> {
-    let entries = port.dynamic_addresses.iter().chain(&port.addresses);
+pub(crate) fn addresses_of(port: &PortRow) -> impl Iterator<Item = (Mac, IpAddr)> {
+    let entries = port
+        .dynamic_addresses
+        .as_deref()
+        .into_iter()
+        .chain(port.addresses.iter());
     entries.flat_map(|entry| {
         let mut words = entry.split_whitespace();
         let mac: Option<Mac> = words.next().and_then(|word| word.parse().ok());
@@ -381,7 +401,7 @@ pub(crate) fn addresses_of(port: &LogicalSwitchPort) -> impl Iterator<Item = (Ma
     })
 }
 
-pub(crate) fn ips_of(port: &LogicalSwitchPort) -> Vec<IpAddr> {
+pub(crate) fn ips_of(port: &PortRow) -> Vec<IpAddr> {
     addresses_of(port).map(|(_, ip)| ip).collect()
 }
 

@@ -1,9 +1,9 @@
 //! Ports that migrate from one node to another, in `weft status` and `weft trace`.
 
 use serde::{Deserialize, Serialize};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::{ACTIVATION_STRATEGY, requested_nodes};
 use weft_schema::keys;
-use weft_schema::nb::LogicalSwitchPort;
 use weft_untrusted::printable;
 
 use crate::document::Finding;
@@ -31,7 +31,7 @@ pub(crate) fn findings(migrations: &[Migration]) -> impl Iterator<Item = Finding
 }
 
 /// Returns the note of a trace that ends at this port, if its row requests two nodes.
-pub(crate) fn note(port: &LogicalSwitchPort) -> Option<String> {
+pub(crate) fn note(port: &PortRow) -> Option<String> {
     let (source, target) = requested_nodes(port.options.get(keys::REQUESTED_CHASSIS)?);
     let (source, target) = (printable(source, NAME_MAX), printable(target?, NAME_MAX));
     let mut note = format!(

@@ -176,13 +176,12 @@ impl Observer {
         // Port groups come last, because their descriptions name ports and ACLs.
         let is_group = |input: &&Update| matches!(input, Update::Nb(RowUpdate::PortGroup(..)));
         let others = inputs.iter().filter(|input| !is_group(input));
-        let described = others
-            .chain(inputs.iter().filter(is_group))
-            .filter_map(|input| self.directory.apply(input));
+        let ordered = others.chain(inputs.iter().filter(is_group));
         if self.has_started {
+            let described = ordered.filter_map(|input| self.directory.apply(input));
             self.journal.begin(described, attached, now_ms);
         } else {
-            described.for_each(drop);
+            ordered.for_each(|input| self.directory.apply_quietly(input));
             self.journal.begin_first(now_ms);
             self.has_started = inputs.iter().any(|input| matches!(input, Update::Node(..)));
         }

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use weft_compiler::internal::{Update, Uplinks};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{Binding, Node, NodeName, Ofport};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::RowUpdate;
 use weft_schema::internal::live_migration::requested_nodes;
 use weft_schema::keys;
-use weft_schema::nb::LogicalSwitchPort;
 
 /// Returns the compiler's inputs for rows, with nodes for their ports. Ports that request no node
 /// are on `default_node`.
@@ -30,7 +30,7 @@ pub fn with_nodes(changes: Vec<RowUpdate>, default_node: Option<&str>) -> Vec<Up
 }
 
 /// Creates the nodes that ports request, and binds each port to its node.
-fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Update> {
+fn place(ports: &[&PortRow], default_node: Option<&str>) -> Vec<Update> {
     let mut inputs = Vec::new();
     let requested = Vec::from_iter(ports.iter().filter_map(|port| {
         let is_interface = port.kind.is_empty() && port.parent_name.is_none();

@@ -27,8 +27,8 @@ use weft_compiler::interpret::{CtState, Outlet};
 use weft_compiler::logical_flow::DatapathRef;
 use weft_compiler::{Compiler, NodeName};
 use weft_expr::Packet;
+use weft_schema::internal::PortRow;
 use weft_schema::keys;
-use weft_schema::nb::LogicalSwitchPort;
 
 use crate::directory::{Directory, Named, name_of};
 use crate::facts::{Entrance, Facts, PathFacts, TraceFacts};
@@ -39,7 +39,7 @@ use crate::words::whereabouts;
 
 /// A packet, and the port that sends it.
 struct Sending<'a> {
-    from: &'a LogicalSwitchPort,
+    from: &'a PortRow,
     switch: DatapathRef,
     node: NodeName,
     /// `None` for a microflow.
@@ -211,10 +211,7 @@ fn choose_sockets(traced: &mut TraceFacts) {
 }
 
 /// Returns the switch and the node of a port.
-fn locate(
-    compiler: &Compiler,
-    port: &LogicalSwitchPort,
-) -> Result<(DatapathRef, NodeName), Unsent> {
+fn locate(compiler: &Compiler, port: &PortRow) -> Result<(DatapathRef, NodeName), Unsent> {
     let name = name_of(port);
     let Some((switch, outlet)) = compiler.topology().find_port(&port.name) else {
         let remedy = "Its row is disabled, invalid, or on no switch.";
@@ -238,12 +235,12 @@ fn locate(
         let node = port
             .options
             .get(keys::REQUESTED_CHASSIS)
-            .map_or("any node", String::as_str);
+            .unwrap_or("any node");
         let remedy = format!(
             "No interface on {node} has its port. If it is a pod, its Events have the reason."
         );
         Unsent::Ended(Box::new(PathFacts {
-            unattached_port: Some(port.name.clone()),
+            unattached_port: Some(port.name.to_string()),
             ..dropped(format!("{name} is not attached."), remedy)
         }))
     };

@@ -12,12 +12,14 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
+use weft_schema::internal::{Convert as _, PortRow};
 use weft_schema::nb::{
     Acl, LoadBalancer, LoadBalancerGroup, LogicalRouter, LogicalRouterPort,
     LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort, PortGroup,
 };
 use weft_schema::{ColumnError, Table, internal, shared};
 
+use crate::index::Record;
 use crate::index::{Delta, Row};
 
 pub use objects::Object;
@@ -49,6 +51,18 @@ impl Protocol {
             Self::Udp => internal::Protocol::Udp,
             Self::Sctp => internal::Protocol::Sctp,
         }
+    }
+}
+
+impl Record {
+    /// Reads a record from the port of a pod and the router port of its network. `None` if
+    /// northd did not write the port for a pod.
+    #[must_use]
+    pub fn from_rows(
+        port: &LogicalSwitchPort,
+        router_port: Option<&LogicalRouterPort>,
+    ) -> Option<Self> {
+        Self::of_port(&PortRow::of(port), router_port)
     }
 }
 
@@ -97,14 +111,14 @@ macro_rules! nb_row {
             /// Returns `None` if the row's table has no variant.
             pub(crate) fn of(row: Row) -> Option<Self> {
                 match row {
-                    $( Row::$table(row) => Some(Self::$table(row)), )*
+                    $( Row::$table(row) => Some(Self::$table(row.convert())), )*
                     _ => None,
                 }
             }
 
             fn row(&self) -> Row {
                 match self {
-                    $( Self::$table(row) => Row::$table(Arc::clone(row)), )*
+                    $( Self::$table(row) => Row::$table(Arc::clone(row).convert()), )*
                 }
             }
 
@@ -122,13 +136,17 @@ macro_rules! nb_row {
             /// UUID of the row.
             #[must_use]
             pub fn uuid(&self) -> Uuid {
-                self.row().uuid()
+                match self {
+                    $( Self::$table(row) => row.uuid, )*
+                }
             }
 
             /// Name of the table.
             #[must_use]
             pub fn table(&self) -> &'static str {
-                self.row().table()
+                match self {
+                    $( Self::$table(_) => $table::NAME, )*
+                }
             }
 
             /// The name of the row, or for a route its destination.

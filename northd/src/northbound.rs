@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation};
+use weft_schema::internal::TextMap;
 use weft_schema::internal::live_migration::ACTIVATION_STRATEGY;
 use weft_schema::nb::{
     LoadBalancerGroup, LogicalRouter, LogicalSwitch, LogicalSwitchPort, PortGroup,
@@ -129,7 +130,7 @@ impl Northbound {
     pub(crate) fn records(&self) -> Vec<Record> {
         let router_ports = self.own_rows(|row| match row {
             Row::LogicalRouterPort(port) => {
-                Some((port.external_ids.get(keys::NAMESPACE)?, &**port))
+                Some((port.external_ids.get(keys::NAMESPACE)?.as_str(), &**port))
             }
             _ => None,
         });
@@ -137,7 +138,7 @@ impl Northbound {
         self.own_rows(|row| match row {
             Row::LogicalSwitchPort(port) => {
                 let namespace = port.external_ids.get(keys::NAMESPACE)?;
-                Record::from_rows(port, router_ports.get(namespace).copied())
+                Record::of_port(port, router_ports.get(namespace).copied())
             }
             _ => None,
         })
@@ -294,8 +295,8 @@ impl Northbound {
                 row.port_security.clone_from(&desired.port_security);
                 // A user may have given a pod options of its own.
                 row.dhcpv4_options = desired.dhcpv4_options.or(actual.dhcpv4_options);
-                merge(&mut row.options, &desired.options);
-                merge(&mut row.external_ids, &desired.external_ids);
+                row.options = merged(&actual.options, &desired.options);
+                row.external_ids = merged(&actual.external_ids, &desired.external_ids);
                 row.into()
             }
             (Row::LogicalRouter(desired), Some(Row::LogicalRouter(actual))) => {
@@ -382,20 +383,30 @@ impl Northbound {
 
 /// Replaces the keys that northd writes. All others stay.
 fn merge(actual: &mut BTreeMap<String, String>, desired: &BTreeMap<String, String>) {
-    let is_own = |key: &str| key.starts_with(keys::OWN_PREFIX) || OWN_KEYS.contains(&key);
     actual.retain(|key, _| !is_own(key));
     actual.extend(desired.clone());
 }
 
+/// Like [`merge`], for a port.
+fn merged(actual: &TextMap, desired: &TextMap) -> TextMap {
+    let others = actual.iter().filter(|(key, _)| !is_own(key));
+    match others.clone().next() {
+        Some(_) => others.chain(desired.iter()).collect(),
+        None => desired.clone(),
+    }
+}
+
+fn is_own(key: &str) -> bool {
+    key.starts_with(keys::OWN_PREFIX) || OWN_KEYS.contains(&key)
+}
+
 fn is_owned(row: &Row) -> bool {
-    match (row, row.external_ids()) {
+    match row {
         // A group has no column for a mark. It is northd's if its UUID follows from its name.
-        (Row::LoadBalancerGroup(group), _) => {
+        Row::LoadBalancerGroup(group) => {
             group.uuid == RowId::<LoadBalancerGroup>::derived(&group.name).uuid()
         }
-        (_, ids) => ids
-            .and_then(|ids| ids.get(keys::OWNER))
-            .is_some_and(|owner| owner == keys::OWNER_NORTHD),
+        _ => row.external_id(keys::OWNER) == Some(keys::OWNER_NORTHD),
     }
 }
 

@@ -66,9 +66,8 @@ impl<'a> Excerpt<'a> {
 
     /// Adds the rows that connect the ports.
     fn add_networks(&mut self, rows: &[Row]) {
-        let is_used = |node: Option<&String>| {
-            self.has_egress || node.is_none_or(|it| self.nodes.contains(it.as_str()))
-        };
+        let is_used =
+            |node: Option<&str>| self.has_egress || node.is_none_or(|it| self.nodes.contains(it));
         // The switch ports that lead to a router, each with the name of the router's port.
         let mut joining = BTreeSet::new();
         for row in rows {
@@ -82,7 +81,9 @@ impl<'a> Excerpt<'a> {
                     port.options.contains_key(keys::HOST)
                         && is_used(port.options.get(keys::REQUESTED_CHASSIS))
                 }
-                Row::LogicalRouterStaticRoute(route) => is_used(route.options.get(keys::NODE)),
+                Row::LogicalRouterStaticRoute(route) => {
+                    is_used(route.options.get(keys::NODE).map(String::as_str))
+                }
                 Row::LoadBalancer(row) => {
                     service_of(row).is_none_or(|it| self.services.contains(it.as_str()))
                 }
@@ -108,7 +109,8 @@ impl<'a> Excerpt<'a> {
             }
         }
         for row in rows {
-            if matches!(row, Row::LogicalRouterPort(it) if router_ports.contains(&it.name)) {
+            if matches!(row, Row::LogicalRouterPort(it) if router_ports.contains(it.name.as_str()))
+            {
                 self.rows.insert(row.uuid());
             }
         }

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_northd::internal::Row;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::domain_name::Pattern;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::keys;
-use weft_schema::nb::LogicalSwitchPort;
 
 use crate::rules::Rules;
 
@@ -28,7 +28,7 @@ pub(crate) struct World {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Interface {
     /// `None` outside the cluster.
-    pub(crate) port: Option<Arc<LogicalSwitchPort>>,
+    pub(crate) port: Option<Arc<PortRow>>,
     pub(crate) node: u32,
     pub(crate) router: u32,
     /// Its IPv4 and its IPv6 address.
@@ -115,7 +115,7 @@ fn set_routers(rows: &[Row], interfaces: &mut FxHashMap<Uuid, Interface>, rules:
                 let peer = port.options.get(keys::ROUTER_PORT);
                 peers.extend(peer.map(|peer| (port.uuid, peer)));
             }
-            Row::LogicalRouterPort(port) => named.extend([(&port.name, port.uuid)]),
+            Row::LogicalRouterPort(port) => named.extend([(port.name.as_str(), port.uuid)]),
             Row::LogicalRouter(router) => {
                 let number = rules.texts.number(&router.name);
                 routers.extend(router.ports.iter().map(|it| (*it, number)));
@@ -138,7 +138,7 @@ fn set_routers(rows: &[Row], interfaces: &mut FxHashMap<Uuid, Interface>, rules:
 }
 
 impl Interface {
-    fn of(port: &Arc<LogicalSwitchPort>, rules: &mut Rules) -> Interface {
+    fn of(port: &Arc<PortRow>, rules: &mut Rules) -> Interface {
         let words = port.addresses.iter().flat_map(|it| it.split(' ').skip(1));
         let node = port.options.get(keys::REQUESTED_CHASSIS);
         Interface {
@@ -156,8 +156,7 @@ impl Interface {
     }
 
     pub(crate) fn node_name(&self) -> Option<&str> {
-        let node = self.port.as_ref()?.options.get(keys::REQUESTED_CHASSIS);
-        node.map(String::as_str)
+        self.port.as_ref()?.options.get(keys::REQUESTED_CHASSIS)
     }
 }
 

@@ -12,17 +12,21 @@ pub mod live_migration;
 pub mod migration;
 pub mod mirror;
 pub mod node;
+mod port_row;
 mod protocol;
 mod row_update;
 pub mod settings;
 pub mod southbound;
+mod text;
 pub mod vxlan;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use address_range::AddressRange;
+pub use port_row::{Convert, PortRow};
 pub use protocol::Protocol;
-pub use row_update::RowUpdate;
+pub use row_update::{RowUpdate, held};
+pub use text::{Text, TextMap, TextSet};
 
 /// Start of the keys of `Open_vSwitch.external_ids` in which a node reports its own problems. A
 /// topic follows. The value is a sentence with the remedy.
@@ -60,7 +64,7 @@ pub const PASSTHRU: &str = "vlan-passthru";
 pub const VIRTUAL_PARENTS: &str = "virtual-parents";
 
 /// Returns the names in that option. A port of another type has none.
-pub fn virtual_parents(port: &crate::nb::LogicalSwitchPort) -> impl Iterator<Item = &str> {
+pub fn virtual_parents(port: &PortRow) -> impl Iterator<Item = &str> {
     let list = port
         .options
         .get(VIRTUAL_PARENTS)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::RowChange;
 
-use crate::internal::RowUpdate;
+use crate::internal::{Convert, RowUpdate};
 use crate::nb::{self, support};
 use crate::{ColumnError, Table, table::Fields as _};
 
@@ -82,7 +82,7 @@ macro_rules! changes {
             #[must_use]
             pub fn from_change(change: Change) -> Self {
                 match change {
-                    $( Change::$name(uuid, row) => Self::$name(uuid, row), )*
+                    $( Change::$name(uuid, row) => Self::$name(uuid, row.map(Convert::convert)), )*
                 }
             }
 
@@ -90,7 +90,7 @@ macro_rules! changes {
             #[must_use]
             pub fn into_change(self) -> Option<Change> {
                 match self {
-                    $( Self::$name(uuid, row) => Some(Change::$name(uuid, row)), )*
+                    $( Self::$name(uuid, row) => Some(Change::$name(uuid, row.map(Convert::convert))), )*
                     _ => None,
                 }
             }

@@ -5,7 +5,7 @@
 //!                       └────────── weak reference, by UUID ───────┘
 //! ```
 //!
-//! A typed row takes about 2 KiB, and northd and the controller both keep every one. Both functions
+//! A typed row takes up to 2 KiB, and northd and the controller both keep every one. Both functions
 //! return what `Arc::new` would, so only the use of memory depends on earlier calls.
 //!
 //! Must not: keep a row alive.

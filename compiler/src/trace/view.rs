@@ -225,7 +225,7 @@ impl<'a> View<'a> {
         }
         let row = self.get(cell::SwitchPortRow(port))?;
         let peer = row.options.get(keys::ROUTER_PORT)?;
-        let peer = self.first(cell::RouterPortsNamed(Arc::from(peer.as_str())))?;
+        let peer = self.first(cell::RouterPortsNamed(Arc::from(peer)))?;
         let read = self.get(cell::ParsedRouterPort(peer))?;
         match &read.link {
             Link::Switch { port: side, .. } if *side == port => Some(Outlet::Joined {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Condition, Operation};
+use weft_schema::internal::holder::AnyInterface;
 use weft_schema::vswitch::Interface;
 use weft_schema::{Table, keys};
 
@@ -72,8 +73,8 @@ impl Answer {
 pub(super) struct Written([u64; KEYS.len()]);
 
 impl Written {
-    pub(super) fn of(interface: &Interface) -> Written {
-        Written(KEYS.map(|key| digest(interface.external_ids.get(key).map(String::as_str))))
+    pub(super) fn of(interface: &AnyInterface) -> Written {
+        Written(KEYS.map(|key| digest(interface.external_ids.get(key))))
     }
 
     pub(super) fn is_installed(&self) -> bool {
@@ -168,9 +169,9 @@ mod tests {
             (keys::PEERS, "10.1.0.0/16"),
             (keys::MTU, "1438"),
         ];
-        let mut interface = Interface {
-            external_ids: ids.map(|(key, id)| (key.to_owned(), id.to_owned())).into(),
-            ..Interface::default()
+        let mut interface = AnyInterface {
+            external_ids: ids.into_iter().collect(),
+            ..AnyInterface::default()
         };
         let answer = Answer {
             port: "p1".into(),

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_compiler::Ofport;
 use weft_ovsdb::Operation;
+use weft_schema::internal::holder::AnyInterface;
 use weft_schema::keys;
-use weft_schema::vswitch::Interface;
 
 use super::answer::{self, Answer, Written};
 use super::ofport;
@@ -63,7 +63,7 @@ struct Reported {
 
 impl Claims {
     /// Takes the new row of an interface. `None`: it was deleted.
-    pub(super) fn set_interface(&mut self, row: Uuid, interface: Option<&Interface>) {
+    pub(super) fn set_interface(&mut self, row: Uuid, interface: Option<&AnyInterface>) {
         self.mark(row);
         let before = self.claimants.remove(&row);
         if let Some(claimant) = interface.and_then(|it| Claimant::of(it, before.as_deref())) {
@@ -169,17 +169,16 @@ impl Claims {
 impl Claimant {
     /// Returns `None` if the interface names no port. Shares equal text with `before`, as the
     /// cluster does.
-    fn of(interface: &Interface, before: Option<&Claimant>) -> Option<Claimant> {
-        let shared = |text: &str, known: Option<&Arc<str>>| match known {
-            Some(known) if **known == *text => Arc::clone(known),
-            _ => Arc::from(text),
+    fn of(interface: &AnyInterface, before: Option<&Claimant>) -> Option<Claimant> {
+        let shared = |text: &Arc<str>, known: Option<&Arc<str>>| {
+            Arc::clone(known.filter(|known| *known == text).unwrap_or(text))
         };
-        let id = |key| interface.external_ids.get(key);
+        let id = |key| interface.external_ids.shared(key);
         let version = before.and_then(|it| it.version.as_ref());
         Some(Claimant {
             iface_id: shared(id(keys::IFACE_ID)?, before.map(|it| &it.iface_id)),
             version: id(keys::IFACE_ID_VER).map(|text| shared(text, version)),
-            name: shared(&interface.name, before.map(|it| &it.name)),
+            name: shared(&interface.name.shared(), before.map(|it| &it.name)),
             ofport: interface.ofport.and_then(ofport),
             mtu: interface.mtu,
             answered_mtu: id(keys::MTU).and_then(|text| text.parse().ok()),

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use uuid::Uuid;
-use weft_schema::vswitch::Interface;
+use weft_schema::internal::holder::AnyInterface;
 
 use crate::maps::SetOrRemove as _;
 
@@ -23,12 +23,12 @@ struct State {
 }
 
 impl Links {
-    /// Takes a changed interface, with its column `link_state`. `None`: it was deleted.
-    pub(super) fn set(&mut self, uuid: Uuid, row: Option<&Interface>, link_state: Option<&str>) {
+    /// Takes a changed interface. `None`: it was deleted.
+    pub(super) fn set(&mut self, uuid: Uuid, row: Option<&AnyInterface>) {
         let state = row.map(|row| State {
             is_internal: row.kind == "internal",
             // The switch cannot open a device that does not exist.
-            is_down: link_state == Some("down") || row.ofport == Some(-1),
+            is_down: row.link_state.as_deref() == Some("down") || row.ofport == Some(-1),
         });
         let unusual = state.filter(|it| *it != State::default());
         self.0.set_or_remove(uuid, unusual);
@@ -69,12 +69,13 @@ mod tests {
             let mut links = Links::default();
             let uuids = Vec::from_iter((0..9).map(Uuid::from_u128).take(interfaces.len()));
             for (uuid, &(kind, link_state, ofport)) in uuids.iter().zip(interfaces) {
-                let row = Interface {
-                    kind: kind.to_owned(),
+                let row = AnyInterface {
+                    kind: kind.into(),
+                    link_state: Some(link_state.into()),
                     ofport: Some(ofport).filter(|it| *it != 0),
-                    ..Interface::default()
+                    ..AnyInterface::default()
                 };
-                links.set(*uuid, Some(&row), Some(link_state));
+                links.set(*uuid, Some(&row));
             }
             assert_eq!(links.is_dead(uuids.iter()), is_dead, "{interfaces:?}");
         }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
 use weft_schema::internal::encryption::GUARD;
-use weft_schema::internal::holder::{InterfaceBfd, InterfaceLink, LINK_OF};
+use weft_schema::internal::holder::{AnyInterface, InterfaceBfd, LINK_OF};
 use weft_schema::internal::mirror::{LOCAL_SINK, TUNNEL_PREFIX};
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 use weft_schema::{RowId, Table, keys};
@@ -76,18 +76,7 @@ impl Rows {
                     lists_have_changed |= port.is_some() || self.ports.contains_key(&uuid);
                     store(port, uuid, &mut self.ports);
                 }
-                Interface::NAME => {
-                    let interface = self.parse::<Interface>(change);
-                    claims.set_interface(uuid, interface.as_ref());
-                    let link = self
-                        .parse(change)
-                        .and_then(|it: InterfaceLink| it.link_state);
-                    self.links.set(uuid, interface.as_ref(), link.as_deref());
-                    let interface = interface.filter(is_infrastructure_interface);
-                    let bfd = interface.as_ref().and_then(|_| self.parse(change));
-                    store(bfd, uuid, &mut self.bfd);
-                    store(interface, uuid, &mut self.interfaces);
-                }
+                Interface::NAME => self.set_interface(change, claims),
                 FlowTable::NAME => store(self.parse(change), uuid, &mut self.flow_tables),
                 Controller::NAME => store(self.parse(change), uuid, &mut self.controllers),
                 Manager::NAME => store(self.parse(change), uuid, &mut self.managers),
@@ -145,6 +134,21 @@ impl Rows {
         let parsed = T::from_row(change.uuid, change.row.as_ref()?);
         let note = |error| self.bad.insert(change.uuid, printable(error, PROBLEM_MAX));
         parsed.map_err(note).ok()
+    }
+
+    fn set_interface(&mut self, change: &RowChange, claims: &mut Claims) {
+        let uuid = change.uuid;
+        let mut any = self.parse::<AnyInterface>(change);
+        let (mut whole, mut bfd) = (None, None);
+        if any.as_ref().is_some_and(is_infrastructure_interface) {
+            whole = self.parse(change);
+            bfd = whole.as_ref().and_then(|_| self.parse(change));
+            any = any.filter(|_| whole.is_some());
+        }
+        claims.set_interface(uuid, any.as_ref());
+        self.links.set(uuid, any.as_ref());
+        store(bfd, uuid, &mut self.bfd);
+        store(whole, uuid, &mut self.interfaces);
     }
 
     fn set_interfaces(&mut self, uuid: Uuid, port: Option<&Port>, claims: &mut Claims) {
@@ -260,7 +264,7 @@ fn is_infrastructure_port(port: &Port) -> bool {
     has_reserved_name(&port.name) || port.external_ids.contains_key(keys::OVN_LOCALNET_PORT)
 }
 
-fn is_infrastructure_interface(interface: &Interface) -> bool {
+fn is_infrastructure_interface(interface: &AnyInterface) -> bool {
     has_reserved_name(&interface.name)
         || interface.kind == PATCH
         || interface.external_ids.contains_key(LOCAL_SINK)

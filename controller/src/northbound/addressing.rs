@@ -12,7 +12,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
+use weft_schema::internal::PortRow;
+use weft_schema::nb::LogicalSwitch;
 
 /// MAC, addresses and gateways of a port, as text for `external_ids`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,14 +33,13 @@ pub struct Addressing {
 /// Returns the addressing of `port`. `networks` returns the `ADDRESS/LENGTH` of the router ports on
 /// its switch.
 pub(super) fn derive(
-    port: &LogicalSwitchPort,
+    port: &PortRow,
     switch: Option<&LogicalSwitch>,
     networks: impl FnOnce() -> Vec<String>,
 ) -> Addressing {
     let entries = port
         .addresses
         .iter()
-        .map(String::as_str)
         .filter(|entry| port.dynamic_addresses.is_none() || !entry.ends_with("dynamic"))
         .chain(port.dynamic_addresses.as_deref());
     let mut words = Vec::new();
@@ -130,10 +130,12 @@ mod tests {
             ("10.2.0.5 fd00::5", "10.2.0.5/24 fd00::5/64"),
             ("dynamic", "10.1.0.9/16"),
         ] {
-            let port = LogicalSwitchPort {
-                addresses: [format!("0a:00:00:00:00:05 {written}")].into(),
-                dynamic_addresses: Some("0a:00:00:00:00:05 10.1.0.9".to_owned()),
-                ..LogicalSwitchPort::default()
+            let port = PortRow {
+                addresses: [format!("0a:00:00:00:00:05 {written}")]
+                    .into_iter()
+                    .collect(),
+                dynamic_addresses: Some("0a:00:00:00:00:05 10.1.0.9".into()),
+                ..PortRow::default()
             };
             assert_eq!(derive(&port, Some(&switch), Vec::new).addresses, expected);
         }
@@ -165,9 +167,9 @@ mod tests {
                 "0a:58:0a:01:00:05||",
             ),
         ] {
-            let port = LogicalSwitchPort {
-                addresses: addresses.iter().map(|text| (*text).to_owned()).collect(),
-                ..LogicalSwitchPort::default()
+            let port = PortRow {
+                addresses: addresses.iter().copied().collect(),
+                ..PortRow::default()
             };
             let Addressing {
                 mac,

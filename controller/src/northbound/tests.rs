@@ -123,7 +123,7 @@ fn an_nb_global_row_in_an_empty_database_does_not_delete_the_known_rows() {
 
 #[test]
 fn one_more_port_of_a_switch_gets_an_answer_and_the_others_do_not() {
-    let port = |number: u128| row(LogicalSwitchPort::NAME, number, &format!("p{number}"));
+    let port = |number: u128| row(PortRow::NAME, number, &format!("p{number}"));
     let switch = |last: u128| {
         let ports = Set::from_iter((10..=last).map(Uuid::from_u128));
         RowChange {

@@ -78,7 +78,7 @@ impl Northbound {
     ) {
         if let Some((port, parent)) = self.port(&port).zip(self.port(&parent))
             && is_local(&parent.name)
-            && virtual_parents(port).any(|it| it == parent.name)
+            && virtual_parents(port).any(|it| parent.name == it)
         {
             let [port, parent] = [port, parent].map(|it| Arc::from(&*it.name));
             self.virtual_ports.set(port, Some(parent));

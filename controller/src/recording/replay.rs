@@ -17,7 +17,7 @@ use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter, Ofport};
 use weft_ovsdb::{Row, RowChange, TableSchema};
 use weft_schema::Table;
 use weft_schema::internal::encryption::Step;
-use weft_schema::internal::holder::{InterfaceBfd, InterfaceLink};
+use weft_schema::internal::holder::{AnyInterface, InterfaceBfd};
 use weft_schema::internal::mirror::Tunnel;
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 
@@ -303,7 +303,7 @@ fn schema(table: &str) -> Result<TableSchema, String> {
         Interface::NAME => {
             let mut schema = Interface::schema();
             schema.columns.extend(InterfaceBfd::schema().columns);
-            schema.columns.extend(InterfaceLink::schema().columns);
+            schema.columns.extend(AnyInterface::schema().columns);
             schema
         }
         Manager::NAME => Manager::schema(),

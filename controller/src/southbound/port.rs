@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use weft_schema::internal::PortRow;
 use weft_schema::internal::southbound::PortBinding;
 use weft_schema::keys;
-use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
+use weft_schema::nb::LogicalRouterPort;
 
 /// A northbound port.
 #[derive(Debug)]
 pub(super) enum Port {
-    Switch(Arc<LogicalSwitchPort>),
+    Switch(Arc<PortRow>),
     Router(Arc<LogicalRouterPort>),
 }
 
@@ -27,7 +28,7 @@ impl Port {
     /// Returns the names of its rows, each with its role.
     pub(super) fn names(&self) -> Vec<(Arc<str>, Role)> {
         match self {
-            Port::Switch(port) => vec![(port.name.as_str().into(), Role::SwitchPort)],
+            Port::Switch(port) => vec![(port.name.shared(), Role::SwitchPort)],
             Port::Router(port) => {
                 let mut names = vec![(port.name.as_str().into(), Role::RouterPort)];
                 if weft_schema::internal::is_gateway(port) {
@@ -39,8 +40,9 @@ impl Port {
     }
 }
 
-pub(super) fn of_switch(port: &LogicalSwitchPort) -> PortBinding {
-    let mut external_ids = port.external_ids.clone();
+pub(super) fn of_switch(port: &PortRow) -> PortBinding {
+    let port = port.view();
+    let mut external_ids = port.external_ids;
     // `ovn-sbctl` finds a port by this key.
     let alias = external_ids.get("neutron:port_name").cloned();
     external_ids.extend(
@@ -50,15 +52,15 @@ pub(super) fn of_switch(port: &LogicalSwitchPort) -> PortBinding {
     );
     let (kind, options) = match port.kind.as_str() {
         "router" => (PATCH, option("peer", port.options.get(keys::ROUTER_PORT))),
-        kind => (kind, port.options.clone()),
+        kind => (kind, port.options),
     };
     PortBinding {
         kind: kind.to_owned(),
         options,
-        parent_port: port.parent_name.clone().filter(|name| !name.is_empty()),
+        parent_port: port.parent_name.filter(|name| !name.is_empty()),
         tag: port.tag,
-        mac: port.addresses.clone(),
-        port_security: port.port_security.clone(),
+        mac: port.addresses,
+        port_security: port.port_security,
         external_ids,
         ..PortBinding::default()
     }

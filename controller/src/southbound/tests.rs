@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use weft_compiler::NodeName;
 use weft_ovsdb::{Database, Server};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::{RowUpdate, southbound};
 use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 
@@ -67,7 +68,8 @@ fn add(news: &mut News, step: &Step) {
                 options: [("requested-chassis".into(), node(requested).to_string())].into(),
                 ..LogicalSwitchPort::default()
             });
-            let change = RowUpdate::LogicalSwitchPort(uuid, row.map(Arc::new));
+            let change =
+                RowUpdate::LogicalSwitchPort(uuid, row.map(|it| Arc::new(PortRow::of(&it))));
             news.rows.insert(uuid, change);
             let key = port.map(|_| number.into());
             news.assignments.ports.insert((uuid, SWITCH), key);

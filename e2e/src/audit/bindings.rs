@@ -26,7 +26,7 @@ impl Bindings {
         };
         let nodes = row.options.get(keys::REQUESTED_CHASSIS);
         if let Some(target) = nodes.and_then(|it| requested_nodes(it).1) {
-            self.targets.insert(row.name.clone(), target.to_owned());
+            self.targets.insert(row.name.to_string(), target.to_owned());
         }
         let aliases = iface_ids(row).map(|it| (it.to_owned(), row.name.as_str().into()));
         self.aliases.extend(aliases);

@@ -7,10 +7,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use weft_compiler::{Compilation, Diagnostic};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::RowUpdate;
-use weft_schema::nb::{
-    Bfd, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
-};
+use weft_schema::nb::{Bfd, LogicalRouter, LogicalRouterPort, LogicalSwitch, Nat};
 use weft_schema::{Table as _, keys};
 
 use super::{Directory, ips_of};
@@ -78,7 +77,7 @@ impl Directory {
     }
 
     /// The floating addresses that lead to a port.
-    pub(crate) fn floating_to(&self, port: &LogicalSwitchPort) -> Vec<Floating> {
+    pub(crate) fn floating_to(&self, port: &PortRow) -> Vec<Floating> {
         let ips = ips_of(port);
         let gateways = self.switch_of(port).map(|it| self.gateways(it));
         let routers = gateways.into_iter().flatten();
@@ -88,7 +87,7 @@ impl Directory {
     }
 
     /// The port that a floating address leads to. Other tenants may have its inside address too.
-    pub(crate) fn port_behind(&self, address: IpAddr) -> Option<&LogicalSwitchPort> {
+    pub(crate) fn port_behind(&self, address: IpAddr) -> Option<&PortRow> {
         let floating = self.floating().into_iter();
         let inside = floating
             .into_iter()
@@ -115,7 +114,7 @@ impl Directory {
         routers.find(|it| it.ports.contains(&port.uuid))
     }
 
-    pub(crate) fn switch_of(&self, port: &LogicalSwitchPort) -> Option<&LogicalSwitch> {
+    pub(crate) fn switch_of(&self, port: &PortRow) -> Option<&LogicalSwitch> {
         let mut switches = self.switches.values().map(AsRef::as_ref);
         switches.find(|it| it.ports.contains(&port.uuid))
     }

@@ -6,8 +6,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::requested_node;
-use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
+use weft_schema::nb::LogicalSwitch;
 use weft_schema::{keys, service};
 
 use super::{Directory, ips_of, name_of};
@@ -26,7 +27,7 @@ impl Directory {
         let (columns, column_of) = self.columns(nodes, alone);
         let routers = self.routers.values().flat_map(|router| {
             let ports = self.router_ports_of(router);
-            ports.map(|port| (&port.name, &router.name))
+            ports.map(|port| (port.name.as_str(), &router.name))
         });
         let routers = FxHashMap::from_iter(routers);
         let policed = self.groups.values().filter(|group| !group.acls.is_empty());
@@ -99,9 +100,7 @@ impl Directory {
                 .port(&service::host_port(node))
                 .and_then(|it| it.external_ids.get(keys::ZONE));
             zones.extend(zone.filter(|_| zones.len() < ZONES));
-            let zone = zone
-                .filter(|it| zones.contains(it))
-                .map_or("others", String::as_str);
+            let zone = zone.filter(|it| zones.contains(it)).unwrap_or("others");
             let key = if alone.iter().any(|it| it == node) {
                 (false, node)
             } else {
@@ -133,7 +132,7 @@ impl Directory {
         found.sort_unstable_by_key(|(port, (_, is_attached))| (*is_attached, &port.name));
         let pods = found.into_iter().take(LISTED).map(|(port, (node, _))| Pod {
             name: name_of(port),
-            port: port.name.clone(),
+            port: port.name.to_string(),
             node: Some(node.to_owned()),
             ofport: self.binding_of(port).map(|it| it.ofport.get()),
             addresses: ips_of(port).iter().map(ToString::to_string).collect(),
@@ -144,7 +143,7 @@ impl Directory {
 
     /// The node of a pod's port, and whether an interface there has the port. `None` for hosts, and
     /// for the first port of a pod in a namespace with its own router: its second port is counted.
-    fn place_of<'a>(&'a self, port: &'a LogicalSwitchPort) -> Option<(&'a str, bool)> {
+    fn place_of<'a>(&'a self, port: &'a PortRow) -> Option<(&'a str, bool)> {
         if port.options.contains_key(keys::HOST) || port.options.contains_key(keys::PEERS) {
             return None;
         }

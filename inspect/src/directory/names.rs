@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use weft_schema::nb::{LoadBalancer, LogicalSwitchPort};
+use weft_schema::internal::PortRow;
+use weft_schema::nb::LoadBalancer;
 use weft_schema::{keys, service};
 
 use super::{Directory, addresses_of, balancer_name, name_of, service_of};
@@ -15,7 +16,7 @@ use crate::words::list;
 
 /// The receiver of a packet.
 pub(crate) enum Named<'a> {
-    Port(&'a LogicalSwitchPort),
+    Port(&'a PortRow),
     /// The rows of a Service, or one load balancer. Never empty.
     Service(Vec<&'a LoadBalancer>),
     Address(IpAddr),
@@ -54,7 +55,7 @@ impl Name {
 impl Directory {
     /// Finds a pod, a node's host or a port: by name, by address, or by the outside address that a
     /// `NAT` row translates to it.
-    pub(crate) fn find_port(&self, name: &Name) -> Result<&LogicalSwitchPort, Failure> {
+    pub(crate) fn find_port(&self, name: &Name) -> Result<&PortRow, Failure> {
         let Ok(address) = name.text.parse::<IpAddr>() else {
             let unknown = || self.unknown(name, "pod or port", Vec::new());
             return self.port_named(name).ok_or_else(unknown);
@@ -73,7 +74,7 @@ impl Directory {
     }
 
     /// The port with an address. Fails if there are several.
-    pub(crate) fn port_with(&self, address: IpAddr) -> Result<Option<&LogicalSwitchPort>, Failure> {
+    pub(crate) fn port_with(&self, address: IpAddr) -> Result<Option<&PortRow>, Failure> {
         let ports = self.ports.values();
         match Vec::from_iter(ports.filter(|port| addresses_of(port).any(|it| it.1 == address)))[..]
         {
@@ -121,7 +122,7 @@ impl Directory {
     }
 
     /// For a pod with several ports, returns the one with the default route.
-    pub(crate) fn port_named(&self, name: &Name) -> Option<&LogicalSwitchPort> {
+    pub(crate) fn port_named(&self, name: &Name) -> Option<&PortRow> {
         let of_pod = |pod: &String| {
             let first = self.port(&pod.replacen('/', "_", 1))?;
             // A port with `weft-peers` has no default route. The pod's first secondary interface
@@ -174,7 +175,7 @@ impl Directory {
         };
         let names = ports.map(|port| name_of(port)).chain(others);
         let nearest: BTreeSet<(usize, String)> = names.filter_map(rate).collect();
-        let is_host = |port: &LogicalSwitchPort| port.options.contains_key(keys::HOST);
+        let is_host = |port: &PortRow| port.options.contains_key(keys::HOST);
         let hint =
             match name.text.starts_with("node/") && !self.ports.values().any(|it| is_host(it)) {
                 true => " Nodes have ports only if weft runs with --hosts.",

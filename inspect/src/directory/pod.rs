@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashSet;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::requested_node;
-use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
+use weft_schema::nb::LogicalSwitch;
 use weft_schema::{keys, service};
 
 use super::{Directory, balancer_name, endpoints, ips_of, name_of, policy_of, socket_of};
 use crate::shared::Pod;
 
 impl Directory {
-    pub(crate) fn describe(&self, port: &LogicalSwitchPort) -> Pod {
+    pub(crate) fn describe(&self, port: &PortRow) -> Pod {
         let switch = self.switch_of(port);
         let groups = self
             .groups
@@ -22,7 +23,7 @@ impl Directory {
             .chain(switch.into_iter().flat_map(|it| &it.acls));
         Pod {
             name: name_of(port),
-            port: port.name.clone(),
+            port: port.name.to_string(),
             node: self.node_of(port),
             ofport: self.binding_of(port).map(|it| it.ofport.get()),
             addresses: ips_of(port).iter().map(ToString::to_string).collect(),
@@ -36,7 +37,7 @@ impl Directory {
     }
 
     /// The node that a port is on, or else the one that it requests.
-    pub(crate) fn node_of(&self, port: &LogicalSwitchPort) -> Option<String> {
+    pub(crate) fn node_of(&self, port: &PortRow) -> Option<String> {
         let bound = self.binding_of(port).map(|it| it.node.to_string());
         bound.or_else(|| requested_node(port).map(str::to_owned))
     }
@@ -48,8 +49,8 @@ impl Directory {
         let routers =
             routers.filter(|router| gateways.iter().any(|it| router.ports.contains(&it.uuid)));
         let ports = routers.flat_map(|router| self.router_ports_of(router));
-        let names = FxHashSet::from_iter(ports.map(|it| &it.name));
-        let is_joined = |port: &LogicalSwitchPort| {
+        let names = FxHashSet::from_iter(ports.map(|it| it.name.as_str()));
+        let is_joined = |port: &PortRow| {
             port.kind == "router"
                 && port
                     .options
@@ -63,7 +64,7 @@ impl Directory {
 
     /// Returns each Service and port that has the port as an endpoint, with its number of
     /// endpoints.
-    fn served_by(&self, port: &LogicalSwitchPort) -> BTreeMap<String, usize> {
+    fn served_by(&self, port: &PortRow) -> BTreeMap<String, usize> {
         let ips = ips_of(port);
         let is_own = |endpoint| socket_of(endpoint).is_some_and(|(ip, _)| ips.contains(&ip));
         let namespace = super::pod_of(port).map(|(namespace, _)| namespace);

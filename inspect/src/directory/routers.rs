@@ -16,11 +16,10 @@ use std::rc::Rc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_compiler::{Diagnostic, NodeName};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::is_gateway;
 use weft_schema::keys;
-use weft_schema::nb::{
-    LoadBalancer, LogicalRouter, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitchPort,
-};
+use weft_schema::nb::{LoadBalancer, LogicalRouter, LogicalRouterPort, LogicalRouterStaticRoute};
 
 use super::Directory;
 use super::gateways::networks_of;
@@ -63,8 +62,8 @@ impl Directory {
             .filter(|it| !it.external_ids.contains_key(keys::OWNER))
         {
             let ports = self.router_ports_of(router);
-            let (off, on): (Vec<_>, Vec<_>) =
-                ports.partition(|it| it.enabled == Some(false) || closed.contains(&it.name));
+            let (off, on): (Vec<_>, Vec<_>) = ports
+                .partition(|it| it.enabled == Some(false) || closed.contains(it.name.as_str()));
             let is_on = router.enabled != Some(false);
             all.disabled
                 .extend((!is_on).then(|| format!("router {}", router.name)));
@@ -172,7 +171,7 @@ impl Directory {
         for switch in switches.filter(|it| !it.external_ids.contains_key(keys::OWNER)) {
             let ports = || self.ports_of(switch);
             let localnets = || ports().filter(|it| it.kind == "localnet");
-            let is_off = |it: &LogicalSwitchPort| it.enabled == Some(false);
+            let is_off = |it: &PortRow| it.enabled == Some(false);
             let dead = localnets().flat_map(|it| self.nodes_without_link(it));
             let outside = Rc::new(Outside {
                 without_link: dead.collect(),
@@ -180,7 +179,7 @@ impl Directory {
                 is_empty: ports().filter(|it| it.kind != "localport").count() == 1,
             });
             let names = ports().filter_map(|it| it.options.get(keys::ROUTER_PORT));
-            all.extend(names.map(|it| (it.as_str(), Rc::clone(&outside))));
+            all.extend(names.map(|it| (it, Rc::clone(&outside))));
         }
         all
     }

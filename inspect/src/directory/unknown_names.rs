@@ -13,9 +13,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_compiler::internal::{HolderGroup, Update};
 use weft_compiler::{Diagnostic, NodeName};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::requested_node;
 use weft_schema::internal::{VIRTUAL_PARENTS, virtual_parents};
-use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitchPort};
+use weft_schema::nb::{LogicalRouter, LogicalRouterPort};
 use weft_schema::{Table as _, keys};
 
 use super::Directory;
@@ -86,9 +87,9 @@ impl Directory {
                 _ => None,
             }?;
             Some(Diagnostic {
-                table: LogicalSwitchPort::NAME,
+                table: PortRow::NAME,
                 uuid: port.uuid,
-                name: port.name.clone(),
+                name: port.name.to_string(),
                 column: "options",
                 message,
             })
@@ -101,9 +102,9 @@ impl Directory {
         let ports = self.ports.values().filter(|it| it.enabled != Some(false));
         let ports = ports.filter(|it| it.kind == "localnet" && it.addresses.is_empty());
         ports.map(|port| Diagnostic {
-            table: LogicalSwitchPort::NAME,
+            table: PortRow::NAME,
             uuid: port.uuid,
-            name: port.name.clone(),
+            name: port.name.to_string(),
             column: "addresses",
             message: "is empty, so no machine of its physical network gets a packet for its MAC; write unknown".to_owned(),
         })
@@ -131,7 +132,7 @@ impl Directory {
                 Some(Diagnostic {
                     table: LogicalRouterPort::NAME,
                     uuid: port.uuid,
-                    name: port.name.clone(),
+                    name: port.name.to_string(),
                     column: "networks",
                     message: format!(
                         "its physical network does not reach the port if {node} has the router; add the network to {} of that node",
@@ -152,7 +153,7 @@ impl Directory {
     /// Returns the nodes on which the physical network of a localnet port has no link.
     pub(crate) fn nodes_without_link<'a>(
         &'a self,
-        port: &'a LogicalSwitchPort,
+        port: &'a PortRow,
     ) -> impl Iterator<Item = &'a NodeName> {
         let network = port.options.get(keys::NETWORK_NAME);
         let network = network.filter(|_| port.kind == "localnet");
@@ -178,7 +179,7 @@ impl Directory {
             let nodes = Arc::new(BTreeSet::from_iter(nodes.flatten()));
             if is_physical {
                 let names = ports().filter_map(|it| it.options.get(keys::ROUTER_PORT));
-                all.extend(names.map(|it| (it.as_str(), Arc::clone(&nodes))));
+                all.extend(names.map(|it| (it, Arc::clone(&nodes))));
             }
         }
         all
@@ -194,11 +195,7 @@ impl Directory {
         ids.find(|(_, id)| ***id == *name).map(|it| it.0.clone())
     }
 
-    fn unknown_node(
-        &self,
-        port: &LogicalSwitchPort,
-        is_node: impl Fn(&str) -> bool,
-    ) -> Option<String> {
+    fn unknown_node(&self, port: &PortRow, is_node: impl Fn(&str) -> bool) -> Option<String> {
         let is_bound = self.binding_of(port).is_some();
         let node = requested_node(port).filter(|it| !(is_bound || it.is_empty() || is_node(it)))?;
         Some(format!(
@@ -207,7 +204,7 @@ impl Directory {
         ))
     }
 
-    fn unknown_network(&self, port: &LogicalSwitchPort) -> Option<String> {
+    fn unknown_network(&self, port: &PortRow) -> Option<String> {
         let is_plugged = self.of_nodes.plugs.contains_key(port.name.as_str());
         let network = port.options.get(keys::NETWORK_NAME);
         let network = network.filter(|it| !(is_plugged || it.is_empty()))?;
@@ -218,7 +215,7 @@ impl Directory {
         ))
     }
 
-    fn unknown_parent(&self, port: &LogicalSwitchPort) -> Option<String> {
+    fn unknown_parent(&self, port: &PortRow) -> Option<String> {
         let name = virtual_parents(port).find(|it| self.port(it).is_none())?;
         Some(format!(
             "no port is named {name:?}; correct {VIRTUAL_PARENTS}"

@@ -14,9 +14,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_compiler::internal::Update;
 use weft_compiler::{NodeName, Ofport};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::requested_node;
 use weft_schema::internal::{RowUpdate, WORKLOAD};
-use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::{keys, service};
 
 use crate::connections::{End, EndKind};
@@ -158,8 +158,8 @@ impl Peers {
         gone
     }
 
-    fn peer(&self, uuid: Uuid, row: &LogicalSwitchPort) -> Peer {
-        let id = |key| row.external_ids.get(key).map(String::as_str);
+    fn peer(&self, uuid: Uuid, row: &PortRow) -> Peer {
+        let id = |key| row.external_ids.get(key);
         let (group, member) = match (pod_of(row), host_of(row)) {
             (Some((namespace, pod)), _) => {
                 let workload = id(WORKLOAD).and_then(|it| it.split_once('/'));
@@ -171,9 +171,9 @@ impl Peers {
                 };
                 (group, pod)
             }
-            (_, Some(node)) => (End::all(EndKind::Node, ""), node.as_str()),
+            (_, Some(node)) => (End::all(EndKind::Node, ""), node),
             _ => {
-                let name = row.name.clone();
+                let name = row.name.to_string();
                 let ports = End::all(EndKind::Port, "");
                 (End { name, ..ports }, "")
             }
@@ -183,7 +183,7 @@ impl Peers {
         Peer {
             group: shared.unwrap_or_else(|| Arc::new(group)),
             member: member.into(),
-            port: row.name.as_str().into(),
+            port: row.name.shared(),
             row: uuid,
             node: requested_node(row).map(Into::into),
             addresses: ips_of(row).into(),

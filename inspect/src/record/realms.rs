@@ -49,8 +49,8 @@ impl Realms {
             RowUpdate::LogicalSwitchPort(uuid, row) => {
                 let joint = row.as_ref().filter(|it| it.kind == "router");
                 let joint = joint.and_then(|it| it.options.get(keys::ROUTER_PORT));
-                is_outdated = self.joints.remove(uuid).as_ref() != joint;
-                self.joints.extend(joint.map(|it| (*uuid, it.clone())));
+                is_outdated = self.joints.remove(uuid).as_deref() != joint;
+                self.joints.extend(joint.map(|it| (*uuid, it.to_owned())));
                 if is_outdated && row.is_none() {
                     self.forget(*uuid);
                 }

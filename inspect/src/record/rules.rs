@@ -11,8 +11,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use weft_compiler::Compiler;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::RowUpdate;
-use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::service::host_port;
 
 use super::Record;
@@ -139,7 +139,7 @@ pub(super) fn example<'a, 'p>(
 ) -> Option<Attempt<'a>> {
     let exists = |side: &Side| side.peer.as_ref().is_none_or(|it| peers.is_present(it));
     let pair = pairs.max_by_key(|it| (exists(&it.from) && exists(&it.to), it.last_ms))?;
-    let port = |group: &End, side: &Side| -> Option<&'a LogicalSwitchPort> {
+    let port = |group: &End, side: &Side| -> Option<&'a PortRow> {
         match (&side.peer, group.kind) {
             (Some(peer), _) if peers.is_present(peer) => directory.port(&peer.port),
             (_, EndKind::Node | EndKind::Outside) => directory.port(&host_port(pair.node.as_str())),

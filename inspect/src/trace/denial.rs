@@ -6,8 +6,8 @@ use std::net::IpAddr;
 
 use weft_compiler::internal::{Event, Outcome};
 use weft_expr::{Pipeline, Symbol};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::WORKLOAD;
-use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::{keys, tier};
 
 use super::Sending;
@@ -87,7 +87,7 @@ pub(super) fn of(
     })
 }
 
-fn pod(port: &LogicalSwitchPort) -> Option<Party> {
+fn pod(port: &PortRow) -> Option<Party> {
     let (namespace, name) = pod_of(port).filter(|_| host_of(port).is_none())?;
     let workload = port
         .external_ids

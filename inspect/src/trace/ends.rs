@@ -14,7 +14,7 @@ use std::num::NonZeroU16;
 
 use weft_compiler::Compiler;
 use weft_expr::Mac;
-use weft_schema::nb::LogicalSwitchPort;
+use weft_schema::internal::PortRow;
 use weft_schema::service::{NODE_PORTS, host_port};
 
 use super::packet::{self, Transport};
@@ -39,7 +39,7 @@ pub(super) struct Ends<'a, 'b> {
 #[derive(Clone, Copy)]
 enum Sender<'a> {
     /// A port, and the address by which the user has named it.
-    Port(&'a LogicalSwitchPort, Option<IpAddr>),
+    Port(&'a PortRow, Option<IpAddr>),
     Outside(IpAddr),
 }
 
@@ -181,8 +181,7 @@ impl<'a> Ends<'a, '_> {
         for (text, port) in resolved {
             let (name, transport) = (Name::new(&text, ""), port.unzip());
             if text.starts_with("pod/") {
-                let is_traced =
-                    |it: &&LogicalSwitchPort| all == 1 || self.directory.binding_of(it).is_some();
+                let is_traced = |it: &&PortRow| all == 1 || self.directory.binding_of(it).is_some();
                 let pod = self.directory.port_named(&name).filter(is_traced);
                 let transport = if probe.is_some() { given } else { transport };
                 pods.extend(pod.map(|it| (Named::Port(it), transport)));
@@ -333,7 +332,7 @@ impl<'a> Ends<'a, '_> {
         client: IpAddr,
         to: &mut Named<'a>,
         port: Option<u16>,
-    ) -> Result<&'a LogicalSwitchPort, Unsent> {
+    ) -> Result<&'a PortRow, Unsent> {
         let directory = self.directory;
         let receiver = match to {
             Named::Port(port) => Some(*port),
@@ -389,7 +388,7 @@ impl<'a> Ends<'a, '_> {
     }
 
     /// The host of the node with this tunnel address.
-    fn host_with(&self, address: IpAddr) -> Option<&'a LogicalSwitchPort> {
+    fn host_with(&self, address: IpAddr) -> Option<&'a PortRow> {
         let mut nodes = self.directory.node_addresses.iter();
         self.directory
             .port(&host_port(nodes.find(|it| *it.1 == address)?.0))

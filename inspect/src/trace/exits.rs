@@ -19,7 +19,7 @@ use crate::holders::Held;
 
 /// A packet as the host of a node receives it.
 pub(super) struct Exit<'a> {
-    node: &'a String,
+    node: &'a str,
     packet: &'a Packet,
 }
 

@@ -9,7 +9,8 @@ use weft_compiler::interpret::Probe;
 use weft_compiler::logical_flow::DatapathRef;
 use weft_expr::{Mac, Packet, PortSymbol, Sets, Symbol, normalize, parse_match};
 use weft_schema::internal::HOST_ROUTES;
-use weft_schema::nb::{LoadBalancer, LogicalSwitchPort};
+use weft_schema::internal::PortRow;
+use weft_schema::nb::LoadBalancer;
 use weft_schema::{keys, service};
 
 use super::Unsent;
@@ -43,7 +44,7 @@ pub(super) fn transport(text: Option<&str>, port: Option<u16>) -> Result<Transpo
 /// Chooses among the receiver's addresses and ports. Prefers a family that the sender has, then
 /// IPv4, then TCP.
 pub(super) fn target<'a>(
-    from: &LogicalSwitchPort,
+    from: &PortRow,
     to: &Named<'a>,
     (wanted, port): Transport,
     is_ipv4: Option<bool>,
@@ -106,7 +107,7 @@ fn no_address(name: &str) -> Unsent {
 /// user has named the sender.
 pub(super) fn first_packet(
     directory: &Directory,
-    (from, switch): (&LogicalSwitchPort, DatapathRef),
+    (from, switch): (&PortRow, DatapathRef),
     typed: Option<IpAddr>,
     to: Target<'_>,
 ) -> Result<Packet, Unsent> {
@@ -181,7 +182,7 @@ pub(super) fn set_source(packet: &mut Packet, client: IpAddr) {
 /// the router port with the smallest network that contains `source`, or with a host route to it.
 fn first_hop(
     directory: &Directory,
-    (from, switch): (&LogicalSwitchPort, DatapathRef),
+    (from, switch): (&PortRow, DatapathRef),
     source: IpAddr,
     target: IpAddr,
 ) -> Option<Mac> {
@@ -198,10 +199,7 @@ fn first_hop(
         Some((IpNet::from(source), port.mac.parse().ok()?))
     });
     // A pod with a /32 address has no neighbours, so it sends everything to the gateway.
-    let own = from
-        .external_ids
-        .get(keys::ADDRESSES)
-        .map_or("", String::as_str);
+    let own = from.external_ids.get(keys::ADDRESSES).unwrap_or_default();
     let is_alone = own
         .split_whitespace()
         .any(|it| it.parse().ok() == Some(IpNet::from(source)));
@@ -219,7 +217,7 @@ fn first_hop(
 /// Explains why no row has a MAC for the target.
 fn no_first_hop(
     directory: &Directory,
-    (from, switch): (&LogicalSwitchPort, DatapathRef),
+    (from, switch): (&PortRow, DatapathRef),
     source: IpAddr,
     target: IpAddr,
 ) -> Unsent {

@@ -40,7 +40,7 @@ pub(super) fn of(
 ) -> Vec<PathFacts> {
     let path = PathFacts {
         nodes: vec![sending.node.to_string()],
-        hosts: host_of(sending.from).into_iter().cloned().collect(),
+        hosts: Vec::from_iter(host_of(sending.from).map(str::to_owned)),
         hops: (sending.client.iter().map(|it| Hop::Named(it.to_string())))
             .chain([Hop::Sender {
                 name: name_of(sending.from),
@@ -319,7 +319,7 @@ impl<'a> Walk<'a> {
                 return path;
             }
         }
-        let is_sender = port == self.sending.from.name;
+        let is_sender = self.sending.from.name == port;
         let reply = at.reply.filter(|_| is_sender);
         let missed = self.missed_receiver(at, port, is_physical);
         if let Some(wanted) = missed.filter(|_| reply.is_none()) {
@@ -356,7 +356,7 @@ impl<'a> Walk<'a> {
             path.probe = self.probe(port, at.endpoint.and_then(|it| it.port));
         }
         path.notes.extend(row.and_then(live_migration::note));
-        path.hosts.extend(host.cloned());
+        path.hosts.extend(host.map(str::to_owned));
         path.pass(name);
         path
     }

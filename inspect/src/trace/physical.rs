@@ -10,7 +10,8 @@ use weft_compiler::interpret::Network as _;
 use weft_compiler::logical_flow::DatapathRef;
 use weft_compiler::{Compiler, NodeName};
 use weft_expr::Mac;
-use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
+use weft_schema::internal::PortRow;
+use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch};
 
 use crate::directory::{Directory, addresses_of, networks_of, socket_of};
 use crate::holders::Held;
@@ -18,7 +19,7 @@ use crate::holders::Held;
 /// The place to which a physical network sends the packets for an address.
 pub(super) struct Arrival<'a> {
     /// The localnet port.
-    pub(super) port: &'a LogicalSwitchPort,
+    pub(super) port: &'a PortRow,
     pub(super) switch: DatapathRef,
     pub(super) node: NodeName,
     /// The MAC with which that node answers for the address.
@@ -43,7 +44,7 @@ pub(super) fn arrival<'a>(
             mac,
         })
     };
-    let at_port = |port: &LogicalSwitchPort| {
+    let at_port = |port: &PortRow| {
         let (mac, _) = addresses_of(port).find(|it| it.1 == address)?;
         let node = directory.binding_of(port)?.node.clone();
         at(directory.switch_of(port)?, node, mac)

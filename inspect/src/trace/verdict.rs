@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use weft_compiler::Compiler;
 use weft_compiler::internal::{Event, Outcome, trace_domain_names, trace_with_holders};
+use weft_schema::internal::PortRow;
 use weft_schema::internal::domain_name::Pattern;
 use weft_schema::keys;
-use weft_schema::nb::LogicalSwitchPort;
 
 use super::{Sending, Unsent, locate, packet, paths};
 use crate::connections::{Rule, TraceArguments, Transport, Verdict};
@@ -20,11 +20,11 @@ use crate::query::Name;
 
 /// The first packet of a connection.
 pub(crate) struct Attempt<'a> {
-    pub(crate) from: &'a LogicalSwitchPort,
+    pub(crate) from: &'a PortRow,
     /// A client outside the cluster. The host `from` forwards its packet.
     pub(crate) client: Option<IpAddr>,
     /// `None` for a receiver outside the cluster.
-    pub(crate) to: Option<&'a LogicalSwitchPort>,
+    pub(crate) to: Option<&'a PortRow>,
     pub(crate) target: IpAddr,
     pub(crate) protocol: Transport,
     /// Ignored for ICMP.
@@ -90,13 +90,13 @@ impl<'a> Attempt<'a> {
     pub(crate) fn arguments(&self, directory: &Directory) -> Option<TraceArguments> {
         // The name of a pod stands for the ports that its routes use, and not for secondary ones.
         // A port with `PEERS` is one of them: a tenant's pod reaches its host and DNS there.
-        let name = |port: &LogicalSwitchPort| {
+        let name = |port: &PortRow| {
             let name = name_of(port);
             let named = directory.port_named(&Name::new(&name, ""));
             let is_meant = named.is_some_and(|it| it.uuid == port.uuid);
             match is_meant || port.options.contains_key(keys::PEERS) {
                 true => name,
-                false => port.name.clone(),
+                false => port.name.to_string(),
             }
         };
         let to = self.to.filter(|it| ips_of(it).contains(&self.target));

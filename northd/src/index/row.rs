@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
+use weft_schema::internal::{PortRow, held};
 use weft_schema::nb::{
     Acl, DhcpOptions, HaChassis, HaChassisGroup, LoadBalancer, LoadBalancerGroup, LogicalRouter,
     LogicalRouterPolicy, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch,
@@ -30,7 +31,7 @@ macro_rules! rows {
         /// A row that northd writes.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Row {
-            $( $(#[$meta])* $table(Arc<$table>), )*
+            $( $(#[$meta])* $table(Arc<held::$table>), )*
         }
 
         impl Row {
@@ -46,7 +47,7 @@ macro_rules! rows {
                     return Ok(None);
                 };
                 Ok(match &*change.table {
-                    $( $table::NAME => Some(Self::$table(shared::adopt($table::from_row(change.uuid, row)?))), )*
+                    $( $table::NAME => Some(Self::$table(shared::adopt(held::$table::from_row(change.uuid, row)?))), )*
                     _ => None,
                 })
             }
@@ -91,8 +92,8 @@ macro_rules! rows {
         }
 
         $(
-            impl From<$table> for Row {
-                fn from(row: $table) -> Self {
+            impl From<held::$table> for Row {
+                fn from(row: held::$table) -> Self {
                     Self::$table(shared::offer(row))
                 }
             }
@@ -131,6 +132,12 @@ rows! {
     DhcpOptions, cidr;
 }
 
+impl From<LogicalSwitchPort> for Row {
+    fn from(row: LogicalSwitchPort) -> Self {
+        PortRow::of(&row).into()
+    }
+}
+
 impl Row {
     /// The operation that deletes the row. `None` if the database deletes it when its switch,
     /// router or group no longer refers to it.
@@ -165,24 +172,25 @@ impl Row {
         )
     }
 
-    /// The column `external_ids`. `None` for a load balancer group, which does not have it.
-    pub(crate) fn external_ids(&self) -> Option<&BTreeMap<String, String>> {
-        match self {
-            Self::LogicalSwitch(row) => Some(&row.external_ids),
-            Self::LogicalSwitchPort(row) => Some(&row.external_ids),
-            Self::LogicalRouter(row) => Some(&row.external_ids),
-            Self::LogicalRouterPort(row) => Some(&row.external_ids),
-            Self::LogicalRouterStaticRoute(row) => Some(&row.external_ids),
-            Self::LoadBalancer(row) => Some(&row.external_ids),
-            Self::LoadBalancerGroup(_) => None,
-            Self::PortGroup(row) => Some(&row.external_ids),
-            Self::Acl(row) => Some(&row.external_ids),
-            Self::HaChassisGroup(row) => Some(&row.external_ids),
-            Self::HaChassis(row) => Some(&row.external_ids),
-            Self::LogicalRouterPolicy(row) => Some(&row.external_ids),
-            Self::Nat(row) => Some(&row.external_ids),
-            Self::DhcpOptions(row) => Some(&row.external_ids),
-        }
+    /// A value of `external_ids`. A load balancer group does not have that column.
+    pub(crate) fn external_id(&self, key: &str) -> Option<&str> {
+        let ids = match self {
+            Self::LogicalSwitchPort(row) => return row.external_ids.get(key),
+            Self::LoadBalancerGroup(_) => return None,
+            Self::LogicalSwitch(row) => &row.external_ids,
+            Self::LogicalRouter(row) => &row.external_ids,
+            Self::LogicalRouterPort(row) => &row.external_ids,
+            Self::LogicalRouterStaticRoute(row) => &row.external_ids,
+            Self::LoadBalancer(row) => &row.external_ids,
+            Self::PortGroup(row) => &row.external_ids,
+            Self::Acl(row) => &row.external_ids,
+            Self::HaChassisGroup(row) => &row.external_ids,
+            Self::HaChassis(row) => &row.external_ids,
+            Self::LogicalRouterPolicy(row) => &row.external_ids,
+            Self::Nat(row) => &row.external_ids,
+            Self::DhcpOptions(row) => &row.external_ids,
+        };
+        ids.get(key).map(String::as_str)
     }
 }
 

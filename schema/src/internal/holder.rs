@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::internal::text::{Text, TextMap};
 use crate::table::table;
 
 /// Key of `HA_Chassis_Group.external_ids`: milliseconds between two packets of a watch.
@@ -74,9 +75,19 @@ table! {
 }
 
 table! {
-    /// The link of any interface.
-    "Open_vSwitch", "Interface" as InterfaceLink;
+    /// The columns that the controller reads of every interface.
+    "Open_vSwitch", "Interface" as AnyInterface;
 
+    /// Name of the device.
+    name: Text;
+    /// Empty (a system device), `internal`, `geneve`, …
+    kind = "type": Text;
+    /// OpenFlow port number. -1 means that the device could not be opened.
+    ofport: Option<i64>;
+    /// MTU in use.
+    mtu: Option<i64>;
     /// `up` or `down`. `None` if the switch has not opened the device.
-    link_state: Option<String>;
+    link_state: Option<Text>;
+    /// `iface-id` and others; see [`crate::keys`].
+    external_ids: TextMap;
 }

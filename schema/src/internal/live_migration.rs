@@ -1,7 +1,7 @@
 //! The options of a switch port that moves to another node while its machine runs.
 
+use crate::internal::PortRow;
 use crate::keys;
-use crate::nb::LogicalSwitchPort;
 
 /// Key of `Logical_Switch_Port.options`: the packets that open the port on its target node.
 pub const ACTIVATION_STRATEGY: &str = "activation-strategy";
@@ -11,7 +11,7 @@ pub const ACTIVATION_STRATEGY: &str = "activation-strategy";
 pub const IFACE_IDS: &str = "weft-iface-ids";
 
 /// Returns the values of a port's [`IFACE_IDS`]. Only the first two count, one for each node.
-pub fn iface_ids(port: &LogicalSwitchPort) -> impl Iterator<Item = &str> {
+pub fn iface_ids(port: &PortRow) -> impl Iterator<Item = &str> {
     let ids = port.options.get(IFACE_IDS).into_iter();
     ids.flat_map(|ids| ids.split_whitespace()).take(2)
 }
@@ -33,7 +33,7 @@ pub fn requested_nodes(requested: &str) -> (&str, Option<&str>) {
 
 /// Returns the first node that a port requests.
 #[must_use]
-pub fn requested_node(port: &LogicalSwitchPort) -> Option<&str> {
+pub fn requested_node(port: &PortRow) -> Option<&str> {
     let requested = port.options.get(keys::REQUESTED_CHASSIS)?;
     Some(requested_nodes(requested).0)
 }

@@ -9,8 +9,15 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::RowChange;
 
+use super::text::Text;
 use crate::nb::{self, support};
 use crate::{ColumnError, Table, shared, table::Fields as _};
+
+/// The type in which weft holds the rows of each table, under the name of the public type.
+pub mod held {
+    pub use crate::internal::port_row::PortRow as LogicalSwitchPort;
+    pub use crate::nb::*;
+}
 
 macro_rules! row_updates {
     (required: $( $required:ident )*; optional: $( $optional:ident )*;) => {
@@ -28,7 +35,7 @@ macro_rules! row_updates {
         pub enum RowUpdate {
             $(
                 #[doc = concat!("A row of [`nb::", stringify!($name), "`].")]
-                $name(Uuid, Option<Arc<nb::$name>>),
+                $name(Uuid, Option<Arc<held::$name>>),
             )*
         }
 
@@ -46,7 +53,7 @@ macro_rules! row_updates {
                 let (uuid, row) = (change.uuid, change.row.as_ref());
                 match &*change.table {
                     $( nb::$name::NAME => {
-                        let row = row.map(|row| nb::$name::from_row(uuid, row).map(shared::adopt));
+                        let row = row.map(|row| held::$name::from_row(uuid, row).map(shared::adopt));
                         Some(row.transpose().map(|row| Self::$name(uuid, row)))
                     } )*
                     _ => None,
@@ -73,9 +80,10 @@ macro_rules! row_updates {
             #[must_use]
             pub fn name(&self) -> Option<&str> {
                 let name = match self {
-                    $( Self::$name(_, row) => row.as_deref()?.field::<String>("name"), )*
+                    $( Self::$name(_, row) => row.as_deref()?.value("name"), )*
                 };
-                Some(name.map_or("", String::as_str))
+                let text = name.and_then(|it| it.downcast_ref()).map(Text::as_str);
+                Some(text.or_else(|| name?.downcast_ref().map(String::as_str)).unwrap_or_default())
             }
 
             /// Returns the settings of the row that have no effect; see [`support`].

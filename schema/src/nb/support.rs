@@ -15,6 +15,7 @@ mod table;
 
 use std::collections::BTreeMap;
 
+use crate::internal::TextMap;
 use crate::{keys, table::Fields};
 
 pub use markdown::markdown;
@@ -104,12 +105,13 @@ pub fn unserved(table: &str, row: &impl Fields) -> Vec<Unserved> {
                 unknown: None,
             }),
             Support::Keys => {
-                let pairs = row.field::<BTreeMap<String, String>>(column);
-                found.extend(
-                    pairs
-                        .into_iter()
-                        .flat_map(|pairs| keys(settings, setting, pairs)),
-                );
+                let copied = row.field::<BTreeMap<String, String>>(column).into_iter();
+                let copied = copied.flatten().map(|(key, value)| (&**key, &**value));
+                let shared = row
+                    .field::<TextMap>(column)
+                    .into_iter()
+                    .flat_map(TextMap::iter);
+                found.extend(keys(settings, setting, copied.chain(shared)));
             }
             _ => {}
         }
@@ -118,10 +120,10 @@ pub fn unserved(table: &str, row: &impl Fields) -> Vec<Unserved> {
 }
 
 /// Returns the keys of a map that are refused or have no valid value, and one unknown key.
-fn keys(
+fn keys<'a>(
     settings: &'static [Setting],
     map: &'static Setting,
-    pairs: &BTreeMap<String, String>,
+    pairs: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Vec<Unserved> {
     let mut found = Vec::new();
     let mut first_unknown = None;
@@ -141,7 +143,7 @@ fn keys(
     }
     found.extend(first_unknown.map(|key| Unserved {
         setting: map,
-        unknown: Some(key.clone()),
+        unknown: Some(key.to_owned()),
     }));
     found
 }

@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Mac, Symbol, inport};
+use weft_schema::internal::PortRow;
 use weft_schema::{Table as _, nb};
 
 use super::model::{Lease, Subnet};
@@ -95,7 +96,7 @@ fn skip_receivers_acls(draft: &mut Draft, (datapath, here): (Datapath, &Scope), 
 /// Returns a lease for each MAC of a port that has an address in the subnet.
 fn leases(
     reader: &mut Reader<'_>,
-    (row, port): (&nb::LogicalSwitchPort, &SwitchPort),
+    (row, port): (&PortRow, &SwitchPort),
     column: &'static str,
     subnet: &Subnet,
 ) -> Vec<(Mac, Lease)> {
@@ -117,7 +118,7 @@ fn leases(
     }
     let mut leases = Vec::new();
     // The row has the addresses in the user's order. As in OVN, the first one is offered.
-    let texts = row.addresses.iter().chain(&row.dynamic_addresses);
+    let texts = row.addresses.iter().chain(row.dynamic_addresses.as_deref());
     let words = texts.flat_map(|text| text.split([' ', '/']));
     let listed = words.filter_map(|word| word.parse::<IpAddr>().ok());
     let positions = BTreeMap::from_iter(listed.zip(0usize..));

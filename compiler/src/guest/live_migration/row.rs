@@ -6,8 +6,9 @@
 
 use std::sync::Arc;
 
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::{ACTIVATION_STRATEGY, listed_nodes, requested_nodes};
-use weft_schema::{keys, nb};
+use weft_schema::keys;
 
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
@@ -16,10 +17,7 @@ use crate::network::node::NodeName;
 use crate::network::topology::residence::known;
 
 /// Returns how a port is opened on its target node. `None` unless the row requests two nodes.
-pub(crate) fn activation(
-    reader: &mut Reader<'_>,
-    row: &nb::LogicalSwitchPort,
-) -> Option<Activation> {
+pub(crate) fn activation(reader: &mut Reader<'_>, row: &PortRow) -> Option<Activation> {
     let requested = row.options.get(keys::REQUESTED_CHASSIS)?;
     let target = requested_nodes(requested).1;
     let unknown_target = target.filter(|it| known(reader, it).is_none());

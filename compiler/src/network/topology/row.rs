@@ -328,10 +328,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         }
         Value::SwitchPortRow(row) => {
             let mut all = vec![
-                Emission::member(
-                    cell::SwitchPortsNamed(Arc::from(row.name.as_str())),
-                    row.uuid,
-                ),
+                Emission::member(cell::SwitchPortsNamed(row.name.shared()), row.uuid),
                 Emission::demand(cell::ParsedSwitchPort(row.uuid)),
             ];
             if row.kind != "router" {
@@ -376,17 +373,17 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 }
                 _ => {}
             }
-            let is_host = keys::is_true(&row.options, keys::HOST);
+            let is_host = row.options.is_true(keys::HOST);
             let zone = row.external_ids.get(keys::ZONE).filter(|_| is_host);
             if let (Some(zone), Some(node)) = (zone, row.external_ids.get(keys::NODE)) {
-                let key = cell::NodesInZone(Arc::from(zone.as_str()));
-                let node = crate::network::node::NodeName::from(node.as_str());
+                let key = cell::NodesInZone(Arc::from(zone));
+                let node = crate::network::node::NodeName::from(node);
                 all.push(Emission::member(key, node));
             }
             if let ("router", Some(peer)) = (row.kind.as_str(), row.options.get(keys::ROUTER_PORT))
             {
                 all.push(Emission::member(
-                    cell::SwitchSides(Arc::from(peer.as_str())),
+                    cell::SwitchSides(Arc::from(peer)),
                     row.uuid,
                 ));
             }

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
-use weft_schema::{keys, nb};
+use weft_schema::internal::PortRow;
+use weft_schema::keys;
 
 use super::listed::listed_twice;
 use super::{neighbour, router_port};
@@ -24,11 +25,7 @@ use crate::network::model::{
 };
 
 /// A diagnostic about a switch port.
-pub(crate) fn diagnostic(
-    row: &nb::LogicalSwitchPort,
-    column: &'static str,
-    message: String,
-) -> Diagnostic {
+pub(crate) fn diagnostic(row: &PortRow, column: &'static str, message: String) -> Diagnostic {
     Diagnostic::of(row, &row.name, column, message)
 }
 
@@ -36,7 +33,7 @@ pub(crate) fn diagnostic(
 pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchPort> {
     let row = reader.read(cell::SwitchPortRow(port)).cloned()?;
     let switch = reader.first(cell::SwitchesOf(port))?;
-    let name: Arc<str> = Arc::from(row.name.as_str());
+    let name: Arc<str> = row.name.shared();
     if reader.first(cell::SwitchPortsNamed(Arc::clone(&name))) != Some(port) {
         let message =
             format!("the port is ignored: another one is also named {name:?}; rename one");
@@ -87,7 +84,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         addresses: Vec::new(),
         takes_unknown: false,
         security: Vec::new(),
-        is_host: keys::is_true(&row.options, keys::HOST),
+        is_host: row.options.is_true(keys::HOST),
         probes: probes(reader, &row),
         peers: networks(reader, &row, keys::PEERS),
         askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
@@ -114,7 +111,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
     })
 }
 
-fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind> {
+fn kind(reader: &mut Reader<'_>, row: &PortRow) -> Option<PortKind> {
     match row.kind.as_str() {
         "" => Some(PortKind::Interface),
         "localport" => Some(PortKind::Localport),
@@ -154,11 +151,11 @@ pub(crate) fn unserved_type(reader: &mut Reader<'_>, kind: Arc<str>) {
 }
 
 /// Parses `options` and `tag` of a localnet port. `tag_request` is used if `tag` is not set.
-fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Localnet> {
+fn localnet(reader: &mut Reader<'_>, row: &PortRow) -> Option<Localnet> {
     if row
         .options
         .get(keys::NETWORK_NAME)
-        .is_none_or(String::is_empty)
+        .is_none_or(str::is_empty)
     {
         let message = format!(
             "the port is ignored: options:{} is missing; set it to the name of a physical network in the nodes' external_ids:{}",
@@ -178,7 +175,7 @@ fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Loca
         reader.diagnose(diagnostic(row, "tag", message));
         return None;
     };
-    let ethertype = match row.options.get(ETHERTYPE).map(String::as_str) {
+    let ethertype = match row.options.get(ETHERTYPE) {
         // Older versions of OVN misspell the names.
         None | Some("802.1q" | "802.11q") => 0x8100,
         Some("802.1ad" | "802.11ad") => 0x88a8,
@@ -195,7 +192,7 @@ fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Loca
 
 /// Parses `parent_name` and `tag` of a port that is nested in another port's interface. If `tag` is
 /// not set yet, a `tag_request` other than 0 is used, because allocation would assign exactly that.
-fn nest(row: &nb::LogicalSwitchPort) -> Result<Option<Nest>, String> {
+fn nest(row: &PortRow) -> Result<Option<Nest>, String> {
     let parent = row.parent_name.as_deref().filter(|name| !name.is_empty());
     let Some(parent) = parent.filter(|_| row.kind.is_empty()) else {
         return Ok(None);
@@ -215,14 +212,14 @@ fn nest(row: &nb::LogicalSwitchPort) -> Result<Option<Nest>, String> {
 
 /// Reports a port of type `router` that names no router port, or one that is already joined to
 /// another port.
-fn check_peer(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) {
+fn check_peer(reader: &mut Reader<'_>, row: &PortRow) {
     let peer = row.options.get(keys::ROUTER_PORT);
     let message = match peer {
         None => {
             "the port is joined to no router: options:router-port is missing; set it to the name of a router port".to_owned()
         }
         Some(peer) => {
-            let peer: Arc<str> = Arc::from(peer.as_str());
+            let peer: Arc<str> = Arc::from(peer);
             let first = router_port::switch_sides(reader, &peer).into_iter().next();
             match first {
                 _ if reader.is_empty(cell::RouterPortsNamed(Arc::clone(&peer))) => format!(
@@ -240,14 +237,10 @@ fn check_peer(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) {
 }
 
 /// Parses the column `addresses` into `parsed`. Returns true if a MAC has no IP addresses.
-fn read_addresses(
-    reader: &mut Reader<'_>,
-    row: &nb::LogicalSwitchPort,
-    parsed: &mut SwitchPort,
-) -> bool {
+fn read_addresses(reader: &mut Reader<'_>, row: &PortRow, parsed: &mut SwitchPort) -> bool {
     let mut has_bare_mac = false;
     parsed.addresses.reserve_exact(row.addresses.len());
-    for text in &row.addresses {
+    for text in row.addresses.iter() {
         let mut report = |message| reader.diagnose(diagnostic(row, "addresses", message));
         match address::parse(text, &mut report) {
             Ok(Address::Known(mac, ips)) => {
@@ -288,11 +281,7 @@ fn add(addresses: &mut Vec<(Mac, Vec<IpAddr>)>, mac: Mac, ips: Vec<IpAddr>) {
 
 /// Parses an option with a list of networks. Returns `None` if the row does not have the option.
 /// Invalid entries are reported and left out.
-fn networks(
-    reader: &mut Reader<'_>,
-    row: &nb::LogicalSwitchPort,
-    option: &str,
-) -> Option<Vec<IpNet>> {
+fn networks(reader: &mut Reader<'_>, row: &PortRow, option: &str) -> Option<Vec<IpNet>> {
     let mut networks = Vec::new();
     for word in row.options.get(option)?.split_whitespace() {
         match word.parse() {
@@ -308,7 +297,7 @@ fn networks(
 }
 
 /// Parses the option for probes of a host.
-fn probes(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Arc<ProbeOptions>> {
+fn probes(reader: &mut Reader<'_>, row: &PortRow) -> Option<Arc<ProbeOptions>> {
     let text = row.options.get(keys::HOST_PROBES)?;
     let parsed = ProbeOptions::parse(text);
     if parsed.is_none() {
@@ -339,9 +328,9 @@ fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
     }
 }
 
-fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &mut SwitchPort) {
+fn read_security(reader: &mut Reader<'_>, row: &PortRow, parsed: &mut SwitchPort) {
     parsed.security.reserve_exact(row.port_security.len());
-    for text in &row.port_security {
+    for text in row.port_security.iter() {
         match address::parse_security(text) {
             Ok(entries) => parsed.security.extend(entries),
             Err(message) => reader.diagnose(diagnostic(row, "port_security", message)),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::Mac;
-use weft_schema::{keys, nb};
+use weft_schema::internal::PortRow;
 
 use super::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::cells::cell::{self, Reader};
@@ -52,7 +52,7 @@ fn add(
         return;
     };
     let row = reader.read(cell::SwitchPortRow(port));
-    if row.is_some_and(|row| keys::is_true(&row.options, "disable_garp_rarp")) {
+    if row.is_some_and(|row| row.options.is_true("disable_garp_rarp")) {
         return;
     }
     let is_router = row.is_some_and(|row| row.kind == "router");
@@ -171,17 +171,14 @@ pub(crate) fn translated(
             .options
             .get(NAT_ADDRESSES)
             .is_some_and(|it| it == "router")
-        && (kind == Translated::Nat || !keys::is_true(&row.options, "exclude-lb-vips-from-garp"))
+        && (kind == Translated::Nat || !row.options.is_true("exclude-lb-vips-from-garp"))
         && reader.is_empty(cell::AddressClaims(switch, ip))
     {
         of_router(reader, draft, &port, (port.mac, ip));
     }
 }
 
-fn switch_side(
-    reader: &mut Reader<'_>,
-    router_port: &RouterPort,
-) -> Option<Arc<nb::LogicalSwitchPort>> {
+fn switch_side(reader: &mut Reader<'_>, router_port: &RouterPort) -> Option<Arc<PortRow>> {
     let Link::Switch { port, .. } = router_port.link else {
         return None;
     };

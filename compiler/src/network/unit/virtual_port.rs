@@ -31,7 +31,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
     let Some(row) = reader.read(cell::SwitchPortRow(uuid)).cloned() else {
         return;
     };
-    let option = |key| row.options.get(key).map_or("", String::as_str);
+    let option = |key| row.options.get(key).unwrap_or_default();
     let address = option(ADDRESS).parse::<IpAddr>().ok();
     let Some(address) = address.filter(|it| !it.is_unspecified() && !it.is_multicast()) else {
         let message = format!(

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{PortSymbol, Symbol};
-use weft_schema::nb;
+use weft_schema::internal::PortRow;
 
 use super::flow::{add_metered, nodes_of_port};
 use crate::cells::cell::{self, Reader};
@@ -58,7 +58,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
 }
 
 /// Describes the limit of a port for traces. `None` if it has none.
-pub(crate) fn describe(row: &nb::LogicalSwitchPort) -> Option<String> {
+pub(crate) fn describe(row: &PortRow) -> Option<String> {
     let rate = read(row).ok()??.rate;
     Some(format!(
         "{QOS_MAX_RATE} of {}, at most {rate} kbit/s",
@@ -67,9 +67,9 @@ pub(crate) fn describe(row: &nb::LogicalSwitchPort) -> Option<String> {
 }
 
 /// Returns the limit of a port. The error is a message for the user.
-fn read(row: &nb::LogicalSwitchPort) -> Result<Option<Bandwidth>, String> {
+fn read(row: &PortRow) -> Result<Option<Bandwidth>, String> {
     let kilobits = |key: &str| {
-        let text = row.options.get(key).map_or("0", String::as_str);
+        let text = row.options.get(key).unwrap_or("0");
         let bits: u64 = text
             .parse()
             .map_err(|_| format!("{key}={text:?} is not a number of bits"))?;

@@ -15,8 +15,9 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use weft_schema::internal::PortRow;
 use weft_schema::keys;
-use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
+use weft_schema::nb::LogicalRouterPort;
 
 use crate::diagnostic::ObjectRef;
 use crate::index::objects::annotations::{self, ALLOCATION};
@@ -45,11 +46,7 @@ pub struct Record {
 impl Record {
     /// Reads a record from the port of a pod and the router port of its network. `None` if
     /// northd did not write the port for a pod.
-    #[must_use]
-    pub fn from_rows(
-        port: &LogicalSwitchPort,
-        router_port: Option<&LogicalRouterPort>,
-    ) -> Option<Self> {
+    pub(crate) fn of_port(port: &PortRow, router_port: Option<&LogicalRouterPort>) -> Option<Self> {
         let id = |key: &str| port.external_ids.get(key);
         let first = id(keys::ADDRESSES)?.split(' ').next()?;
         let address: IpAddr = first.split('/').next()?.parse().ok()?;
@@ -64,10 +61,10 @@ impl Record {
             IpAddr::V6(_) => length.and_then(|length| length.checked_sub(96)),
         };
         Some(Self {
-            namespace: id(keys::NAMESPACE)?.as_str().into(),
-            pod: id(keys::POD)?.as_str().into(),
-            uid: id(keys::UID)?.clone(),
-            node: port.options.get(keys::REQUESTED_CHASSIS)?.as_str().into(),
+            namespace: id(keys::NAMESPACE)?.into(),
+            pod: id(keys::POD)?.into(),
+            uid: id(keys::UID)?.to_owned(),
+            node: port.options.get(keys::REQUESTED_CHASSIS)?.into(),
             address,
             block_length,
         })

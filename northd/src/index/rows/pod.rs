@@ -5,18 +5,19 @@
 //! router, and a second one on the tenant's, which also accepts the first one's addresses. These
 //! are the *shown* addresses, which Kubernetes has in the pod's status (`tenant.rs`).
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::{Arc, LazyLock};
 
 use ipnet::IpNet;
+use weft_schema::internal::PortRow;
+use weft_schema::internal::TextSet;
 use weft_schema::internal::WORKLOAD;
 use weft_schema::keys;
-use weft_schema::nb::LogicalSwitchPort;
 
 use super::tenant;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
-use crate::index::row::{Row, owned, router_mac};
+use crate::index::row::{Row, router_mac};
 use crate::index::settings::joined;
 use crate::index::workloads::identity::Digest;
 use crate::index::workloads::machines;
@@ -29,49 +30,49 @@ pub(super) fn port(
 ) -> Option<(Row, Option<Row>)> {
     let assignment = cluster.addresses.assignment(port)?;
     let request = &assignment.request;
-    let kubelet_uid = request.kubelet_uid.to_string();
-    let mut options = BTreeMap::from([
-        (keys::REQUESTED_CHASSIS.to_owned(), request.node.to_string()),
-        (keys::IFACE_ID_VER.to_owned(), kubelet_uid),
-    ]);
+    let mut options = vec![
+        (keys::REQUESTED_CHASSIS, Arc::clone(&request.node)),
+        (keys::IFACE_ID_VER, Arc::clone(&request.kubelet_uid)),
+    ];
     let mut addresses = assignment.addresses;
     let shown = tenant::shown_addresses(port, cluster);
     addresses.extend(shown.iter().map(|(shown, _)| *shown));
-    let addresses = format!("{} {}", assignment.mac, joined(&addresses, " "));
-    let mut external_ids = owned([
-        (keys::NAMESPACE, &*port.network.to_string()),
-        (keys::POD, &*port.interface.to_string()),
-        (keys::UID, &request.uid),
-        (keys::ADDRESSES, &assignment.prefixed.join(" ")),
-        (keys::GATEWAYS, &joined(&assignment.gateways, " ")),
-    ]);
+    let addresses = TextSet::from_iter([format!("{} {}", assignment.mac, joined(&addresses, " "))]);
+    let mut external_ids = vec![
+        (keys::OWNER, Arc::clone(&OWNER)),
+        (keys::NAMESPACE, port.network.to_string().into()),
+        (keys::POD, port.interface.to_string().into()),
+        (keys::UID, Arc::clone(&request.uid)),
+        (keys::ADDRESSES, assignment.prefixed.join(" ").into()),
+        (keys::GATEWAYS, joined(&assignment.gateways, " ").into()),
+    ];
     // The identity is a hash of the labels that the pod had when it got its address. It never
     // changes, so the row is marked if the labels differ now.
     if let Some(identity) = &assignment.identity {
         let labels = cluster.labels.of_pod(&port.interface.pod);
         if labels.is_none_or(|it| Digest::of(it).identity(&port.network) != *identity) {
-            external_ids.insert(keys::RELABELLED.to_owned(), "true".to_owned());
+            external_ids.push((keys::RELABELLED, "true".into()));
         }
-        external_ids.insert(keys::IDENTITY.to_owned(), identity.clone());
+        external_ids.push((keys::IDENTITY, identity.as_str().into()));
     }
     let interface = cluster.pods.interface(port);
-    let workload = interface.and_then(|it| it.spec.workload.as_deref());
-    external_ids.extend(workload.map(|it| (WORKLOAD.to_owned(), it.to_owned())));
+    let workload = interface.and_then(|it| it.spec.workload.clone());
+    external_ids.extend(workload.map(|it| (WORKLOAD, it)));
     if port.interface.name.is_none() {
         let secondary = secondary_ports(&port.interface.pod, cluster);
-        external_ids.extend(secondary.map(|ports| (keys::SECONDARY.to_owned(), ports)));
+        external_ids.extend(secondary.map(|ports| (keys::SECONDARY, ports.into())));
     }
     if cluster.pods.is_first_of_tenant(port) {
         options.extend(peers(&cluster.hosts.addresses_of(&request.node), dns));
     }
-    let mut row = LogicalSwitchPort {
+    let mut row = PortRow {
         uuid: assignment.port,
-        name: port.interface.port_name(),
-        options,
-        addresses: [addresses.clone()].into(),
-        port_security: [addresses].into(),
-        external_ids,
-        ..LogicalSwitchPort::default()
+        name: port.interface.port_name().into(),
+        options: options.into_iter().collect(),
+        addresses: addresses.clone(),
+        port_security: addresses,
+        external_ids: external_ids.into_iter().collect(),
+        ..PortRow::default()
     };
     let mut dhcp = None;
     if let Some(launchers) = cluster.machines.attached(&port.interface.pod) {
@@ -104,14 +105,16 @@ fn secondary_ports(pod: &PodId, cluster: &Cluster<'_>) -> Option<String> {
 
 /// Options of the first port of a tenant's pod. They name the only addresses that it exchanges
 /// packets with: its node's host, which probes it, and the cluster's DNS.
-fn peers(host: &[IpAddr], dns: &[IpAddr]) -> [(String, String); 2] {
+fn peers(host: &[IpAddr], dns: &[IpAddr]) -> [(&'static str, Arc<str>); 2] {
     let list = |addresses: &[IpAddr]| {
         let mut networks: Vec<IpNet> = addresses.iter().copied().map(IpNet::from).collect();
         networks.sort_unstable();
-        joined(networks, " ")
+        joined(networks, " ").into()
     };
     [
-        (keys::PEERS.to_owned(), list(&[host, dns].concat())),
-        (keys::ASKERS.to_owned(), list(host)),
+        (keys::PEERS, list(&[host, dns].concat())),
+        (keys::ASKERS, list(host)),
     ]
 }
+
+static OWNER: LazyLock<Arc<str>> = LazyLock::new(|| keys::OWNER_NORTHD.into());

@@ -69,6 +69,6 @@ impl Row {
         let Self::LogicalSwitchPort(port) = self else {
             return None;
         };
-        Some((port.uuid, port.external_ids.get(keys::IDENTITY)?.clone()))
+        Some((port.uuid, port.external_ids.get(keys::IDENTITY)?.to_owned()))
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::settings::Encapsulation;
 use weft_schema::internal::{direct, vxlan};
 use weft_schema::nb::{LoadBalancer, LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort};
@@ -176,10 +177,10 @@ impl Hosts {
 }
 
 /// Reads the node and the first address of a host from its port.
-pub(crate) fn record_of(port: &LogicalSwitchPort) -> Option<(Arc<str>, IpAddr)> {
+pub(crate) fn record_of(port: &PortRow) -> Option<(Arc<str>, IpAddr)> {
     let node = port.external_ids.get(keys::NODE)?;
     let first = port.external_ids.get(keys::ADDRESSES)?.split('/').next()?;
-    Some((node.as_str().into(), first.parse().ok()?))
+    Some((node.into(), first.parse().ok()?))
 }
 
 /// Discards packets for addresses of the cluster that no pod has. The default route would send them

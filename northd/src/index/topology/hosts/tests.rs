@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
+use weft_schema::internal::PortRow;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
@@ -128,7 +129,7 @@ fn a_hosts_address_follows_from_its_nodes_name_and_stays_after_other_nodes_go_an
     crowded.translate();
     let mut restarted = index(&all[100..], &join);
     let rows = hosts(&crowded);
-    restarted.restore_hosts(rows.values().filter_map(record_of));
+    restarted.restore_hosts(rows.values().filter_map(|it| record_of(&PortRow::of(it))));
     restarted.translate();
     for index in [&crowded, &restarted] {
         let now = addresses(index);

@@ -8,8 +8,9 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use uuid::Uuid;
+use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::{ACTIVATION_STRATEGY, IFACE_IDS};
-use weft_schema::nb::{DhcpOptions, LogicalSwitchPort};
+use weft_schema::nb::DhcpOptions;
 use weft_schema::{RowId, keys};
 
 use super::launcher::{Attached, PREFIX};
@@ -17,22 +18,22 @@ use crate::index::objects::id::{InterfaceId, PortId};
 use crate::index::row::owned;
 
 /// Reserves a port of a machine for its launchers.
-pub(in crate::index) fn reserve(row: &mut LogicalSwitchPort, port: &PortId, by: &[Attached]) {
+pub(in crate::index) fn reserve(row: &mut PortRow, port: &PortId, by: &[Attached]) {
     let options = &mut row.options;
     // The launchers have different UIDs, and names that are not used again.
     options.remove(keys::IFACE_ID_VER);
     let nodes = Vec::from_iter(by.iter().map(|it| &*it.node));
-    options.insert(keys::REQUESTED_CHASSIS.to_owned(), nodes.join(","));
+    options.insert(keys::REQUESTED_CHASSIS, nodes.join(","));
     if by.len() > 1 {
         // The kernel of the target pod sends ARP and neighbour discovery itself, but no RARP.
-        options.insert(ACTIVATION_STRATEGY.to_owned(), "rarp".to_owned());
+        options.insert(ACTIVATION_STRATEGY, "rarp");
     }
     // The plugin finds secondary interfaces by the names of their ports.
     if port.interface.name.is_none() {
         let ids = by
             .iter()
             .map(|it| InterfaceId::first(it.pod.clone()).port_name());
-        options.insert(IFACE_IDS.to_owned(), Vec::from_iter(ids).join(" "));
+        options.insert(IFACE_IDS, Vec::from_iter(ids).join(" "));
     }
 }
 
@@ -43,7 +44,7 @@ pub(in crate::index) fn dhcp_id(port: &PortId) -> Uuid {
 
 /// Returns the DHCP options of a machine's port, from its row. `None` without an IPv4 address.
 pub(in crate::index) fn dhcp(
-    row: &LogicalSwitchPort,
+    row: &PortRow,
     port: &PortId,
     (router_mac, dns, domain): (String, &[IpAddr], &str),
 ) -> Option<DhcpOptions> {

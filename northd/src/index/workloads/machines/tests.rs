@@ -53,9 +53,9 @@ fn settle(index: &mut Index) -> Vec<Note> {
     written
 }
 
-fn port(index: &Index) -> Option<&LogicalSwitchPort> {
+fn port(index: &Index) -> Option<LogicalSwitchPort> {
     index.desired().values().find_map(|row| match row {
-        Row::LogicalSwitchPort(port) if port.name == "shop_VM-db" => Some(&**port),
+        Row::LogicalSwitchPort(port) if port.name == "shop_VM-db" => Some(port.view()),
         _ => None,
     })
 }
@@ -97,7 +97,7 @@ fn the_port_has_the_mac_of_a_bridged_guest_whichever_object_comes_first() {
                 index.apply_resource(input.clone());
             }
             settle(&mut index);
-            let allowed = port(&index).unwrap().port_security.first().unwrap();
+            let allowed = port(&index).unwrap().port_security.pop_first().unwrap();
             assert!(allowed.starts_with(expected), "{mac}: {allowed}");
             assert_eq!(index.diagnostics().count(), problems, "{mac}");
         }
@@ -140,7 +140,7 @@ fn a_machine_keeps_its_port_and_address_through_migrations_and_a_restart() {
         assert!(port(&index).is_none() && !index.desired().values().any(is_left));
         apply(&mut index, launcher("z", "n2", 9));
         settle(&mut index);
-        assert_eq!(port(&index), Some(&first));
+        assert_eq!(port(&index).as_ref(), Some(&first));
         assert_eq!(index.diagnostics().count(), 0);
     }
 }

@@ -73,7 +73,10 @@ fn an_announced_address_is_a_group_of_at_most_three_nodes() {
     let expected = json!({"weft-owner": "northd", "weft-addresses": ADDRESS,
         "namespace": "shop", "service": "web", "weft-watch-interval": "200",
         "weft-spares": "n3 n8 n6 n4 n9 n5"});
-    assert_eq!(json!(group.external_ids()), expected);
+    let Row::HaChassisGroup(group) = group else {
+        panic!("{group:?}");
+    };
+    assert_eq!(json!(group.external_ids), expected);
     index.delete(&ObjectRef::service("shop", "web"));
     assert_eq!(candidates(&mut index, []), "");
 }
