@@ -3,6 +3,8 @@
 //!
 //! Must not: measure time.
 
+mod memory;
+
 use std::fmt::Write as _;
 
 use serde_json::{Value, from_value, json};

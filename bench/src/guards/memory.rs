@@ -1,0 +1,184 @@
+//! Counts the heap that a further pod takes, from its object to the ledger of its node's session.
+//!
+//! The parts run on one thread, with the types of `weft run`. The sessions with the nodes'
+//! databases and the controller's tables of ports are not among them.
+//!
+//! Must not: measure time, or raise a limit without a reason in the commit.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{from_value, json};
+use weft_compiler::internal::{Update, apply_update, compile_updates};
+use weft_compiler::pipeline::TUNNEL_OFPORT;
+use weft_compiler::{Binding, CompiledFlow, Compiler, FlowChange, Node, NodeName, Ofport};
+use weft_controller::session::ledger::Ledger;
+use weft_inspect::Observer;
+use weft_northd::index::{Config, HostConfig, Object};
+use weft_northd::internal::{Resource, Row, Trial};
+use weft_ovsdb::{Database, Operation, RowChange};
+use weft_schema::internal::RowUpdate;
+use weft_schema::internal::settings::Features;
+use weft_schema::{keys, nb};
+
+use super::{pod, policy, service};
+use crate::compile::OPTIONS;
+
+/// The live bytes and the allocations of each part.
+#[derive(Default)]
+struct Costs(BTreeMap<&'static str, [i64; 2]>);
+
+#[test]
+fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
+    // Bytes and allocations, about 5 % above the counts.
+    let budgets = [
+        ("northd", [2_100, 125]),
+        ("rows", [920, 48]),
+        ("observer", [1_240, 12]),
+        ("compiler", [8_400, 325]),
+        ("ledgers", [200, 1]),
+    ];
+    // Twice the size, so that hash tables are equally full.
+    let [small, large] = [NODES, 2 * NODES].map(costs);
+    let pods = i64::try_from(NODES * PODS).unwrap();
+    let found = budgets.map(|(part, _)| {
+        let more = |at: usize| (large.0[part][at] - small.0[part][at]) / pods;
+        (part, [more(0), more(1)])
+    });
+    let mut pairs = found.iter().zip(budgets);
+    let fits = pairs.all(|((_, found), (_, most))| found[0] <= most[0] && found[1] <= most[1]);
+    assert!(
+        fits,
+        "bytes and allocations: {found:?}\nbudgets: {budgets:?}"
+    );
+}
+
+/// Starts a cluster with as many namespaces as nodes, each with a Service and a policy.
+fn costs(nodes: usize) -> Costs {
+    let mut costs = Costs::default();
+    let (_trial, rows) = costs.count("northd", || translate(nodes));
+    let (_database, inputs) = costs.count("rows", || store(&rows, nodes));
+    let mut observer = Observer::default();
+    costs.count("observer", || {
+        weft_inspect::internal::begin_compilation(&mut observer, &inputs, 0);
+    });
+    let mut compiler = Compiler::new(OPTIONS);
+    let (compilation, updates) = costs.count("compiler", || {
+        (inputs.iter()).for_each(|input| apply_update(&mut compiler, input.clone()));
+        compile_updates(&mut compiler)
+    });
+    assert_eq!(compilation.diagnostics_added, []);
+    observer.compiled(&compilation, Duration::ZERO);
+    let ledgers = costs.count("ledgers", || {
+        Vec::from_iter(updates.values().map(|it| fill(&it.delta.flows)))
+    });
+    let flows = ledgers.iter().map(|it| it.counts().installed);
+    assert!(flows.min() > Some(7 * PODS), "every pod has its flows");
+    costs.count("compiler", || drop(updates));
+    costs.count("rows", || drop(inputs));
+    costs
+}
+
+impl Costs {
+    fn count<T>(&mut self, part: &'static str, work: impl FnOnce() -> T) -> T {
+        let mut result = None;
+        let counted = allocation_counter::measure(|| result = Some(work()));
+        let [bytes, allocations] = self.0.entry(part).or_default();
+        *bytes += counted.bytes_current;
+        *allocations += i64::try_from(counted.count_total).unwrap();
+        result.unwrap()
+    }
+}
+
+fn translate(nodes: usize) -> (Trial, Vec<Row>) {
+    let config = Config {
+        cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
+        hosts: Some(HostConfig::default()),
+        ..Config::default()
+    };
+    let mut trial = Trial::new(config, Features::of_new_cluster()).unwrap();
+    let mut apply = |object| {
+        trial.apply(match object {
+            Object::Pod(it) => Resource::Pod(it),
+            Object::Node(it) => Resource::Node(it),
+            Object::Namespace(it) => Resource::Namespace(it),
+            Object::Service(it) => Resource::Service(it),
+            Object::NetworkPolicy(it) => Resource::NetworkPolicy(it),
+            other => panic!("{other:?}"),
+        });
+    };
+    for number in 0..nodes {
+        let named = |name| json!({"metadata": {"name": name}});
+        apply(Object::Node(
+            from_value(named(format!("n{number}"))).unwrap(),
+        ));
+        apply(Object::Namespace(
+            from_value(named(format!("ns{number}"))).unwrap(),
+        ));
+        for index in 0..PODS {
+            let name = format!("{}-{index}", APPS[index % APPS.len()]);
+            apply(pod(number, &name, (number + index) % nodes));
+        }
+        apply(service(number, "web"));
+        apply(policy(number, "db"));
+    }
+    let (rows, problems) = trial.settle();
+    assert_eq!(problems.first(), None);
+    (trial, rows)
+}
+
+/// Writes the rows to a database. Returns it, and the compiler's inputs for its rows, for the nodes
+/// and for the interfaces of all ports.
+fn store(rows: &[Row], nodes: usize) -> (Database, Vec<Update>) {
+    let mut database = Database::new(nb::database_schema());
+    let insert = |row: &Row| {
+        let RowChange { table, uuid, row } = row.to_change();
+        let (uuid, row) = (Some(uuid), (*row.unwrap()).clone());
+        Operation::Insert { table, uuid, row }
+    };
+    database
+        .transact(&Vec::from_iter(rows.iter().map(insert)))
+        .unwrap();
+    let mut inputs = Vec::from_iter((0..nodes).map(|number| {
+        let node = Node {
+            encap_ip: [172, 16, 0, u8::try_from(number).unwrap()].into(),
+            tunnel_ofport: Ofport::new(TUNNEL_OFPORT).unwrap(),
+        };
+        Update::Node(format!("n{number}").into(), Some(node))
+    }));
+    for (ofport, row) in (100..).zip(rows) {
+        let change = RowUpdate::from_row_change(&row.to_change());
+        inputs.push(Update::Nb(change.unwrap().unwrap()));
+        if let Row::LogicalSwitchPort(port) = row
+            && let Some(node) = port.options.shared(keys::REQUESTED_CHASSIS)
+        {
+            let binding = Binding {
+                node: NodeName::from(node.clone()),
+                ofport: Ofport::new(ofport).unwrap(),
+                enforced_mtu: None,
+            };
+            inputs.push(Update::Binding(port.name.shared(), Some(binding)));
+        }
+    }
+    (database, inputs)
+}
+
+/// Returns the ledger of a switch that was empty, and has got these flows.
+fn fill(flows: &[FlowChange]) -> Ledger<CompiledFlow> {
+    let mut ledger = Ledger::default();
+    for change in flows {
+        if let FlowChange::Put(flow) = change {
+            ledger.want(flow.key(), Some(flow.clone()));
+        }
+    }
+    ledger.plan().iter().for_each(|it| ledger.applied(it));
+    assert!(ledger.plan().is_empty());
+    ledger
+}
+
+/// Nodes of the smaller cluster.
+const NODES: usize = 5;
+/// Pods on each node.
+const PODS: usize = 100;
+/// A policy lets only `web` reach `db`.
+const APPS: [&str; 4] = ["web", "db", "job", "idle"];
