@@ -49,7 +49,7 @@ impl AtomValue for String {
         }
     }
     fn to_atom(&self) -> Atom {
-        Atom::String(crate::shared::text(self))
+        Atom::String(crate::words::text(self))
     }
 }
 

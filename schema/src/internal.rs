@@ -18,6 +18,7 @@ mod row_update;
 pub mod settings;
 pub mod southbound;
 mod text;
+mod virtual_port;
 pub mod vxlan;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -27,6 +28,7 @@ pub use port_row::{Convert, PortRow};
 pub use protocol::Protocol;
 pub use row_update::{RowUpdate, held};
 pub use text::{Text, TextMap, TextSet};
+pub use virtual_port::{VIRTUAL_PARENTS, virtual_parents};
 
 /// Start of the keys of `Open_vSwitch.external_ids` in which a node reports its own problems. A
 /// topic follows. The value is a sentence with the remedy.
@@ -60,19 +62,6 @@ pub const SOURCE_RANGES: &str = "weft-source-ranges";
 
 /// Key of `Logical_Switch.other_config`: `true` if the switch carries frames with a VLAN tag.
 pub const PASSTHRU: &str = "vlan-passthru";
-/// Option of a virtual port: the ports that may have its address.
-pub const VIRTUAL_PARENTS: &str = "virtual-parents";
-
-/// Returns the names in that option. A port of another type has none.
-pub fn virtual_parents(port: &PortRow) -> impl Iterator<Item = &str> {
-    let list = port
-        .options
-        .get(VIRTUAL_PARENTS)
-        .filter(|_| port.kind == "virtual");
-    let names = list.into_iter().flat_map(|it| it.split(','));
-    names.map(str::trim).filter(|it| !it.is_empty())
-}
-
 /// The TTL with which a host offers its switch a packet that it would otherwise forward itself. The
 /// router returns the packet if no Service takes it.
 pub const OFFERED_TTL: u8 = 30;

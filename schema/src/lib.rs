@@ -48,6 +48,7 @@ pub mod shared;
 pub mod table;
 pub mod tier;
 pub mod vswitch;
+mod words;
 
 pub use column::ColumnError;
 pub use row_id::RowId;

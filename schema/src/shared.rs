@@ -11,12 +11,12 @@
 //! Must not: keep a row alive.
 
 use std::any::Any;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 use uuid::Uuid;
 
-use crate::{Table, keys};
+use crate::Table;
 
 /// Returns the row, and lets later calls with an equal row share it. For the writer of a row.
 pub fn offer<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
@@ -32,12 +32,6 @@ pub fn adopt<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
     let known = known.and_then(|known| known.downcast::<T>().ok());
     let equal = known.filter(|known| **known == row);
     equal.unwrap_or_else(|| Arc::new(row))
-}
-
-/// Returns a text for the database. Words that most rows contain are stored once.
-pub(crate) fn text(text: &str) -> Arc<str> {
-    static WORDS: LazyLock<HashSet<Arc<str>>> = LazyLock::new(|| COMMON.map(Arc::from).into());
-    WORDS.get(text).cloned().unwrap_or_else(|| text.into())
 }
 
 #[derive(Default)]
@@ -62,25 +56,6 @@ fn offered() -> MutexGuard<'static, Offered> {
     static OFFERED: LazyLock<Mutex<Offered>> = LazyLock::new(Mutex::default);
     OFFERED.lock().unwrap_or_else(PoisonError::into_inner)
 }
-
-/// Words in the rows of pods and policies.
-const COMMON: [&str; 15] = [
-    keys::ADDRESSES,
-    keys::GATEWAYS,
-    keys::IDENTITY,
-    keys::IFACE_ID_VER,
-    keys::NAMESPACE,
-    keys::OWNER,
-    keys::OWNER_NORTHD,
-    keys::POD,
-    keys::POLICY,
-    keys::REQUESTED_CHASSIS,
-    keys::ROUTER,
-    keys::ROUTER_PORT,
-    keys::SELECTOR,
-    keys::UID,
-    crate::internal::WORKLOAD,
-];
 
 #[cfg(test)]
 mod tests {

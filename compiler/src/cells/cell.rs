@@ -78,7 +78,6 @@ use define::{define_cells, implement, kind_of, value_of};
 
 pub use context::{Assignments, HolderChanges};
 pub(crate) use context::{Context, Contribution, Replaced};
-pub(crate) use define::{Holding, Relation};
 pub(crate) use member::{Claim, ConnectedNetwork, Entry, Holder, Joined, Member, Obstacle};
 pub(crate) use reader::Reader;
 
@@ -87,6 +86,23 @@ pub(crate) type Engine = crate::engine::Engine<Context>;
 
 /// Something that a cell emits.
 pub(crate) type Emission = crate::engine::Emission<Key, Member, Contribution>;
+
+/// A cell that holds a value: the type by which it is read.
+pub(crate) trait Holding: Typed<Context> + Into<Key> {
+    /// Wraps the value for the engine.
+    fn hold(value: Self::Value) -> Value {
+        Self::wrap(value)
+    }
+
+    /// Unwraps the value. `None` if it belongs to another kind of cell.
+    fn held(value: &Value) -> Option<&Self::Value>;
+}
+
+/// A relation: the type by which its members are read.
+pub(crate) trait Relation: Into<Key> {
+    /// Its members.
+    type Member: Entry;
+}
 
 /// The table, as the argument of the macro `$then`. [`define_cells`](define) makes the types from
 /// it, and `program.rs` the calls of the functions.

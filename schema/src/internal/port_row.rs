@@ -137,7 +137,7 @@ impl PortRow {
 fn pack(map: &BTreeMap<String, String>) -> TextMap {
     let pairs = map.iter();
     pairs
-        .map(|(key, value)| (key, crate::shared::text(value)))
+        .map(|(key, value)| (key, crate::words::text(value)))
         .collect()
 }
 

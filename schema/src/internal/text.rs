@@ -239,5 +239,5 @@ fn is_text(atom: &Atom) -> bool {
 }
 
 fn word(key: &str) -> Atom {
-    Atom::String(crate::shared::text(key))
+    Atom::String(crate::words::text(key))
 }

@@ -2,28 +2,9 @@
 //!
 //! The engine knows one type of key and one type of value, so `Key` and `Value` are enums with a
 //! variant for each row. Each row also becomes a struct, such as `cell::SwitchPort(port)`. Its
-//! implementation of [`Holding`] or [`Relation`] names the type of its value or its members. So
-//! code that reads a cell gets that type, and never matches on the enums.
-
-use super::{Context, Entry, Key, Value};
-use crate::engine::Typed;
-
-/// A cell that holds a value: the type by which it is read.
-pub(crate) trait Holding: Typed<Context> + Into<Key> {
-    /// Wraps the value for the engine.
-    fn hold(value: Self::Value) -> Value {
-        Self::wrap(value)
-    }
-
-    /// Unwraps the value. `None` if it belongs to another kind of cell.
-    fn held(value: &Value) -> Option<&Self::Value>;
-}
-
-/// A relation: the type by which its members are read.
-pub(crate) trait Relation: Into<Key> {
-    /// Its members.
-    type Member: Entry;
-}
+//! implementation of [`Holding`](super::Holding) or [`Relation`](super::Relation) names the type of
+//! its value or its members. So code that reads a cell gets that type, and never matches on the
+//! enums.
 
 /// Makes a type for each row, and the enums `Key` and `Value` with a variant for each.
 macro_rules! define_cells {
