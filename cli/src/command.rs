@@ -2,6 +2,8 @@
 //!
 //! Must not: be imported by a command. One that needs the whole parser takes it as an argument.
 
+mod overview;
+
 use clap::{Args, Parser, Subcommand};
 
 use crate::arguments::inspect::Inspect;
@@ -18,6 +20,7 @@ use crate::{api_server, check, clean_up, completion, nbctl};
     arg_required_else_help = true,
     subcommand_required = true,
     propagate_version = true,
+    help_template = overview::template(),
     after_help = "Examples:
   sudo weft demo
   weft run --manifests ./manifests --nodes nodes.yaml
@@ -51,7 +54,7 @@ pub(crate) struct Log {
     pub(crate) level: Option<String>,
 }
 
-/// The commands.
+/// The commands. Those that only weft's own pods run are hidden.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     #[command(flatten)]
@@ -83,6 +86,7 @@ pub(crate) enum Command {
     CleanUp(clean_up::CleanUp),
     /// Write the URL at which this node's kubelet reaches the API server to a file, for
     /// --api-servers-from
+    #[command(hide = true)]
     FindApiServer(api_server::Find),
     /// Create CAs and certificates for mutual TLS, without Kubernetes
     #[command(subcommand)]
