@@ -253,7 +253,7 @@ cases! {
     reach::pods_do_not_reach_blocked_ports_and_addresses,
     holders::huge_changes_of_flows_raise_no_false_alarm.heavy("huge").more_seconds(180),
     egress::selected_pods_leave_with_an_egress_address_and_connections_survive_its_holder,
-    egress::the_old_connections_of_a_returning_holder_harm_no_packet.datapath(),
+    egress::the_old_connections_of_a_returning_holder_harm_no_packet.datapath().kernel_only("userspace tracks a lone RST, which keeps its source port taken on the standby"),
     encapsulation::without_encapsulation_pods_cross_nodes_as_they_are_with_the_same_verdicts,
     bgp::bird_gets_routes_through_the_live_nodes_and_keeps_them_in_a_restart.datapath(),
     bgp::the_router_of_a_small_rack_gets_a_route_to_every_address.more_seconds(120).heavy("slow"),
