@@ -20,7 +20,7 @@ use std::{
     thread,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::Value;
 use weft_lab::cache::for_all_clones;
 
@@ -121,11 +121,7 @@ fn build_programs(root: &Path, target: &Path, profile: Profile, folder: &Path) -
     }
     if profile == Profile::Release {
         plugin::check(&folder.join("weft-cni"))?;
-        let length = fs::metadata(folder.join("weft"))?.len();
-        ensure!(
-            length <= SIZE_MAX,
-            "weft has {length} bytes, above the limit of {SIZE_MAX}; cargo bloat lists the largest crates"
-        );
+        programs::check_size(&folder.join("weft"))?;
     }
     Ok(())
 }
@@ -198,8 +194,6 @@ fn base(folder: &Path) -> Result<String> {
 const PROGRAMS: [(&str, &str); 2] = [("cli", "weft"), ("cni", "weft-cni")];
 /// The crates that their `main.rs` files name.
 const LIBRARIES: [&str; 3] = ["mimalloc", "weft_cli", "weft_cni"];
-/// Size limit of a program in an image, in bytes.
-const SIZE_MAX: u64 = 30_000_000;
 /// The same release of Debian as the one that mmdebstrap builds, so that tests and users have the
 /// same Open vSwitch.
 const DEBIAN: &str = "debian:trixie-slim";

@@ -5,12 +5,12 @@
 //! features for their libraries, and compile them again.
 
 use std::{
-    env,
+    env, fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::{
     cargo,
@@ -47,3 +47,17 @@ pub(crate) fn build(
 pub(crate) fn strip(program: &Path, copy: &Path) -> Result<()> {
     run(Command::new("strip").arg("-o").arg(copy).arg(program))
 }
+
+/// Fails if an optimised `weft` without symbols is too large.
+pub(crate) fn check_size(weft: &Path) -> Result<()> {
+    let metadata = fs::metadata(weft).with_context(|| weft.display().to_string())?;
+    let length = metadata.len();
+    ensure!(
+        length <= SIZE_MAX,
+        "weft has {length} bytes, above the limit of {SIZE_MAX}; cargo bloat lists the largest crates"
+    );
+    Ok(())
+}
+
+/// Size limit of `weft`, in bytes.
+const SIZE_MAX: u64 = 42_000_000;

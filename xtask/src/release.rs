@@ -94,6 +94,10 @@ fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
         programs::strip(&built, &stage.join(name))?;
         run(tar(&folder.join(archive(name, architecture)), stage).args([name, "LICENSE"]))?;
     }
+    if programs.is_none() {
+        // The nightly run builds no optimised image. This program is the larger of the two.
+        programs::check_size(&stage.join("weft"))?;
+    }
     debian::package(root, stage, architecture, folder)
 }
 
