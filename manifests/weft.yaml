@@ -610,7 +610,7 @@ spec:
           timeoutSeconds: 5
         resources:
           limits:
-            memory: 4Gi
+            memory: 5Gi
           requests:
             cpu: 50m
             memory: 64Mi

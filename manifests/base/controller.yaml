@@ -98,7 +98,7 @@ spec:
           # The limit is for a fault or a hostile node: docs/performance has the number of pods that it suffices for. Without it, the node itself would run out of memory.
           resources:
             requests: {cpu: 50m, memory: 64Mi}
-            limits: {memory: 4Gi}
+            limits: {memory: 5Gi}
           # The controller answers as soon as it has its configuration. It may wait for the API server without a limit.
           startupProbe:
             exec: {command: [/weft, status, --json]}

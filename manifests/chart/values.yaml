@@ -28,7 +28,7 @@ controller:
   replicas: 2
   resources:
     limits:
-      memory: 4Gi
+      memory: 5Gi
     requests:
       cpu: 50m
       memory: 64Mi

@@ -77,7 +77,7 @@ pub(super) fn length_of(list: &Value) -> usize {
 
 const VALUE: &str = "controller.resources.limits.memory";
 /// The limit in the manifest. A test compares them.
-pub(super) const DEFAULT_LIMIT: &str = "4Gi";
+pub(super) const DEFAULT_LIMIT: &str = "5Gi";
 const POD_BYTES: f64 = 25.0 * 1024.0;
 const NODE_BYTES: f64 = 80.0 * 1024.0;
 const MIB: f64 = 1024.0 * 1024.0;
