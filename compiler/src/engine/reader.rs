@@ -43,7 +43,7 @@ impl<'a, P: Program> Reader<'a, P> {
         let mut reads = Vec::from_iter(self.engine.reading.drain(self.first_read..));
         reads.sort_unstable();
         reads.dedup();
-        (reads.as_slice().into(), self.emitted, self.diagnostics)
+        (reads.into(), self.emitted, self.diagnostics)
     }
 
     /// The program. A computation may depend on those parts of its state that never change.
