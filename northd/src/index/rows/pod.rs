@@ -38,13 +38,9 @@ pub(super) fn port(
     let shown = tenant::shown_addresses(port, cluster);
     addresses.extend(shown.iter().map(|(shown, _)| *shown));
     let addresses = TextSet::from_iter([format!("{} {}", assignment.mac, joined(&addresses, " "))]);
-    let network = match &port.network {
-        NetworkId::Namespace(namespace) => Arc::clone(namespace),
-        other => other.to_string().into(),
-    };
     let mut external_ids = vec![
         (keys::OWNER, Arc::clone(&OWNER)),
-        (keys::NAMESPACE, network),
+        (keys::NAMESPACE, port.network.to_string().into()),
         (keys::POD, port.interface.to_string().into()),
         (keys::UID, Arc::clone(&request.uid)),
         (keys::ADDRESSES, assignment.prefixed.join(" ").into()),
