@@ -236,14 +236,18 @@ impl<'a> Model<'a> {
                 .get(*name)
                 .is_some_and(|it| match tenant_of(&way.from) {
                     None => it.shown.contains(&address),
-                    tenant => tenant == tenant_of(name) && it.own.contains(&address),
+                    tenant => tenant == tenant_of(name) && it.has(address),
                 })
         })
     }
 
     fn subject_at(&self, way: &Way, address: IpAddr) -> Subject {
         match self.pod_at(way, address) {
-            Some((name, pod)) => self.subject(name, pod),
+            // A network in a policy may contain only one of the addresses of a tenant's pod.
+            Some((name, pod)) => Subject {
+                addresses: vec![address],
+                ..self.subject(name, pod)
+            },
             None => Subject {
                 addresses: vec![address],
                 ..Subject::default()

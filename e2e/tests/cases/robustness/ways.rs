@@ -44,8 +44,15 @@ pub(super) type Directory = BTreeMap<String, Addresses>;
 pub(super) struct Addresses {
     /// On its own router.
     pub own: Vec<IpAddr>,
-    /// On the cluster's router. They differ only for the pod of a tenant.
+    /// On the cluster's router. They differ only for the pod of a tenant, which its own router
+    /// reaches at both.
     pub shown: Vec<IpAddr>,
+}
+
+impl Addresses {
+    pub(super) fn has(&self, address: IpAddr) -> bool {
+        self.own.contains(&address) || self.shown.contains(&address)
+    }
 }
 
 /// Returns the ways between these entries of the directory, and to Services of these numbers and
@@ -61,7 +68,7 @@ pub(super) fn all(
     for from in ends() {
         let own = &directory[from].own;
         let mut add = |targets: &[IpAddr], probes: &[Probe]| {
-            for &to in targets.iter().filter(|it| !own.contains(it)) {
+            for &to in targets.iter().filter(|it| !directory[from].has(**it)) {
                 let Some(source) = like(own, to) else {
                     continue;
                 };
@@ -82,7 +89,10 @@ pub(super) fn all(
                 &PROBES[2..]
             };
             match tenant_of(from) {
-                Some(_) => add(&directory[to].own, probes),
+                Some(_) => {
+                    add(&directory[to].own, probes);
+                    add(&directory[to].shown, probes);
+                }
                 None if to == OUTSIDE && is_host(from) => {}
                 None => add(&directory[to].shown, probes),
             }
