@@ -218,7 +218,9 @@ fn with_variables(command: &[OsString]) -> Vec<OsString> {
     let variables = env::vars_os().filter(|(name, _)| {
         let name = name.to_string_lossy();
         // The machine gets its own scale, which includes this one.
-        name.starts_with("WEFT_") && name != guest::TIME_SCALE || VARIABLES.contains(&&*name)
+        name.starts_with("WEFT_") && name != guest::TIME_SCALE
+            || name.starts_with("CARGO_PROFILE_")
+            || VARIABLES.contains(&&*name)
     });
     let words = variables.map(|(name, value)| [name, value].join("=".as_ref()));
     let words = ["env".into()].into_iter().chain(words);
@@ -229,6 +231,7 @@ const VARIABLES: &[&str] = &[
     "CARGO_HOME",
     "CARGO_INCREMENTAL",
     "CARGO_TARGET_DIR",
+    "RUSTFLAGS",
     "RUSTUP_HOME",
     "RUSTUP_TOOLCHAIN",
 ];
