@@ -27,7 +27,7 @@ mod rule;
 mod table;
 mod transaction;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -51,8 +51,8 @@ pub struct Database {
     schema: Arc<DatabaseSchema>,
     tables: Vec<Table>,
     names: BTreeMap<Arc<str>, usize>,
-    /// For each weakly referenced row: the rows that reference it, with the number of references.
-    weak: HashMap<RowKey, HashMap<RowKey, u32>>,
+    /// The number of weak references, by the referenced row and the referencing one.
+    weak: BTreeMap<(RowKey, RowKey), u32>,
     /// Identity of the last transaction: random in its upper half, a counter in its lower half.
     last_id: Uuid,
     history: History,
@@ -101,7 +101,7 @@ impl Database {
             schema: Arc::new(schema),
             tables,
             names,
-            weak: HashMap::new(),
+            weak: BTreeMap::new(),
             last_id: first_id(),
             history: History::default(),
             fingerprint: None,

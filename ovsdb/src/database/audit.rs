@@ -5,7 +5,7 @@
 //!
 //! Must not: trust a count, an index or a check made earlier.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use uuid::Uuid;
 
@@ -20,7 +20,7 @@ impl Database {
     pub fn audit(&self) -> Vec<String> {
         let mut flaws = Vec::new();
         let mut strong: HashMap<RowKey, u32> = HashMap::new();
-        let mut weak: HashMap<RowKey, HashMap<RowKey, u32>> = HashMap::new();
+        let mut weak: BTreeMap<(RowKey, RowKey), u32> = BTreeMap::new();
         for (id, table) in self.tables.iter().enumerate() {
             for (uuid, stored) in &table.rows {
                 let key = (id, *uuid);
@@ -37,7 +37,7 @@ impl Database {
                     let count = match kind {
                         RefType::Strong if target == key => continue,
                         RefType::Strong => strong.entry(target).or_default(),
-                        RefType::Weak => weak.entry(target).or_default().entry(key).or_default(),
+                        RefType::Weak => weak.entry((target, key)).or_default(),
                     };
                     *count = count.saturating_add(1);
                 }

@@ -26,7 +26,7 @@ use crate::value::{Atom, Datum};
 struct Counts {
     strong: BTreeMap<RowKey, i64>,
     /// By referenced row, then by referencing row.
-    weak: BTreeMap<RowKey, BTreeMap<RowKey, i64>>,
+    weak: BTreeMap<(RowKey, RowKey), i64>,
     /// The version of each touched row whose references the counts include. `None` means that there
     /// was no row.
     counted: BTreeMap<RowKey, Option<Arc<Row>>>,
@@ -95,12 +95,7 @@ impl Transaction<'_> {
                             // garbage.
                             RefType::Strong if (table, uuid) == *key => continue,
                             RefType::Strong => counts.strong.entry((table, uuid)).or_default(),
-                            RefType::Weak => counts
-                                .weak
-                                .entry((table, uuid))
-                                .or_default()
-                                .entry(*key)
-                                .or_default(),
+                            RefType::Weak => counts.weak.entry(((table, uuid), *key)).or_default(),
                         };
                         *count = count.saturating_add(change);
                     }
@@ -172,18 +167,18 @@ impl Transaction<'_> {
 
     /// Removes weak references to missing rows; true if there were any.
     fn prune_weak(&mut self, counts: &Counts) -> Result<bool, Refusal> {
-        let targets = self.before.keys().chain(counts.weak.keys()).copied();
+        let referenced = counts.weak.keys().map(|(target, _)| target);
+        let targets = self.before.keys().chain(referenced).copied();
         let missing: BTreeSet<RowKey> = targets
             .filter(|target| self.current(*target).is_none())
             .collect();
         // By source, because each change of a row copies its set of references.
         let mut sources: BTreeMap<RowKey, HashSet<RowKey>> = BTreeMap::new();
         for target in missing {
-            let committed = self.database.weak.get(&target);
-            let committed = committed.into_iter().flat_map(HashMap::keys);
-            let added = counts.weak.get(&target);
-            let added = added.into_iter().flat_map(BTreeMap::keys);
-            for source in committed.chain(added) {
+            let all = || (target, (0, Uuid::nil()))..=(target, (usize::MAX, Uuid::max()));
+            let committed = self.database.weak.range(all()).map(|(pair, _)| pair);
+            let added = counts.weak.range(all()).map(|(pair, _)| pair);
+            for (_, source) in committed.chain(added) {
                 sources.entry(*source).or_default().insert(target);
             }
         }
@@ -357,16 +352,17 @@ impl Transaction<'_> {
         }
         let database = &mut *self.database;
         for ((table, uuid), change) in counts.strong {
-            add_to_count(&mut database.table_mut(table).strong, uuid, change);
+            let strong = &mut database.table_mut(table).strong;
+            match changed_count(strong.get(&uuid), change) {
+                Some(count) => strong.insert(uuid, count),
+                None => strong.remove(&uuid),
+            };
         }
-        for (target, sources) in counts.weak {
-            let referrers = database.weak.entry(target).or_default();
-            for (source, change) in sources {
-                add_to_count(referrers, source, change);
-            }
-            if referrers.is_empty() {
-                database.weak.remove(&target);
-            }
+        for (pair, change) in counts.weak {
+            match changed_count(database.weak.get(&pair), change) {
+                Some(count) => database.weak.insert(pair, count),
+                None => database.weak.remove(&pair),
+            };
         }
         // All old index entries are removed before any new one is added, because rows may swap
         // values.
@@ -405,13 +401,10 @@ impl Transaction<'_> {
     }
 }
 
-/// Adds `change` to a count of references. A count of zero is removed.
-fn add_to_count<K: Eq + std::hash::Hash>(counts: &mut HashMap<K, u32>, key: K, change: i64) {
-    let before = counts.get(&key).copied().unwrap_or_default();
-    match u32::try_from(i64::from(before).saturating_add(change)) {
-        Ok(0) | Err(_) => counts.remove(&key),
-        Ok(count) => counts.insert(key, count),
-    };
+/// Adds `change` to a count of references. `None` stands for zero.
+fn changed_count(before: Option<&u32>, change: i64) -> Option<u32> {
+    let count = before.map_or(0, |it| i64::from(*it)).saturating_add(change);
+    u32::try_from(count).ok().filter(|it| *it > 0)
 }
 
 /// A value as Open vSwitch's messages print it: a string that is a plain word has no quotes.

@@ -1,6 +1,6 @@
 //! Operations, references, garbage collection and indexes, and a comparison with a naive model.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -437,7 +437,7 @@ fn changes_to_a_set_of_thousands_of_rows_are_cheap() {
 /// Computes counts and indexes from the rows, and compares them with the database's.
 pub(super) fn audit(database: &Database) {
     let mut strong: BTreeMap<RowKey, u32> = BTreeMap::new();
-    let mut weak: HashMap<RowKey, HashMap<RowKey, u32>> = HashMap::new();
+    let mut weak: BTreeMap<(RowKey, RowKey), u32> = BTreeMap::new();
     for (id, table) in database.tables.iter().enumerate() {
         for (uuid, stored) in &table.rows {
             for column in &table.references {
@@ -448,11 +448,7 @@ pub(super) fn audit(database: &Database) {
                         RefType::Strong if (target, to) == (id, *uuid) => {}
                         RefType::Strong => *strong.entry((target, to)).or_default() += 1,
                         RefType::Weak => {
-                            *weak
-                                .entry((target, to))
-                                .or_default()
-                                .entry((id, *uuid))
-                                .or_default() += 1;
+                            *weak.entry(((target, to), (id, *uuid))).or_default() += 1;
                         }
                     }
                 }
