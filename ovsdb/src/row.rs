@@ -116,7 +116,8 @@ impl Row {
 
 impl<C: Into<Arc<str>>, D: Into<Datum>> FromIterator<(C, D)> for Row {
     fn from_iter<I: IntoIterator<Item = (C, D)>>(iter: I) -> Row {
-        let mut row = Row::new();
+        let iter = iter.into_iter();
+        let mut row = Row::with_capacity(iter.size_hint().0);
         for (column, datum) in iter {
             row.set(column, datum);
         }

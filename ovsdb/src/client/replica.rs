@@ -1,10 +1,12 @@
 //! A monitor's copy of the rows, kept current by the server's updates (RFC 7047 §4.1.6,
 //! ovsdb-server(7) §4.1.14).
 //!
-//! A copy with a limit is one of many, and its reader keeps little of each row. So it keeps short
-//! rows as JSON, which takes a third of the memory. Other copies share their rows with the reader.
+//! A copy with a limit is one of many, and its reader keeps little of each row. So it packs short
+//! rows (`replica/packed.rs`). Other copies share their rows with the reader.
 //!
 //! Must not: trust an update. One that does not fit the copy is an error, not a panic.
+
+mod packed;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,9 +14,11 @@ use std::sync::Arc;
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::notation;
 use crate::row::{Row, RowChange};
 use crate::schema::{DatabaseSchema, TableSchema};
+use crate::{jsonrpc, notation};
+
+use packed::Words;
 
 /// The rows that a monitor shows.
 #[derive(Debug, Default)]
@@ -24,6 +28,7 @@ pub(super) struct Replica {
     bytes_max: Option<usize>,
     /// Bytes of JSON that the rows take. Counted only if there is a limit.
     bytes: usize,
+    words: Words,
 }
 
 /// A row of a [`Replica`].
@@ -31,7 +36,8 @@ pub(super) struct Replica {
 enum Stored {
     /// The row, and its bytes of JSON if they are counted.
     Shared(Arc<Row>, usize),
-    Json(Box<[u8]>),
+    /// The packed row, and its bytes of JSON.
+    Packed(Box<[u8]>, u16),
 }
 
 impl Replica {
@@ -45,8 +51,7 @@ impl Replica {
 
     /// Removes all rows.
     pub(super) fn clear(&mut self) {
-        self.tables.clear();
-        self.bytes = 0;
+        *self = Replica::bounded(self.bytes_max);
     }
 
     /// Applies `<table-updates>` of either notation, and returns the rows that changed.
@@ -77,14 +82,14 @@ impl Replica {
                             let old = of_table.get(&uuid).ok_or_else(|| {
                                 at("modifies a row that was never sent".to_owned())
                             })?;
-                            let old = old.row(table).map_err(at)?;
+                            let old = old.row(&self.words);
                             Some(apply_difference(old, difference, table).map_err(at)?)
                         }
                         Change::Delete => None,
                     };
                 let row = row.map(Arc::new);
                 let stored = row.as_ref().map(|row| match self.bytes_max {
-                    Some(_) => Stored::counted(row),
+                    Some(_) => Stored::counted(row, &mut self.words),
                     None => Stored::Shared(Arc::clone(row), 0),
                 });
                 let has_changed = of_table.get(&uuid) != stored.as_ref();
@@ -116,22 +121,20 @@ impl Replica {
 }
 
 impl Stored {
-    fn counted(row: &Arc<Row>) -> Stored {
-        let json = serde_json::to_vec(&**row).unwrap_or_default();
-        match json.len() {
-            // A copy, because shrinking the vector would leave a hole in the heap.
-            1..=JSON_MAX => Stored::Json(json.as_slice().into()),
-            length => Stored::Shared(Arc::clone(row), length),
-        }
+    fn counted(row: &Arc<Row>, words: &mut Words) -> Stored {
+        let mut json = Vec::with_capacity(JSON_MAX);
+        jsonrpc::write(&mut json, b"", &**row);
+        let short = u16::try_from(json.len())
+            .ok()
+            .filter(|_| json.len() <= JSON_MAX);
+        let packed = short.and_then(|length| Some(Stored::Packed(words.pack(row)?, length)));
+        packed.unwrap_or_else(|| Stored::Shared(Arc::clone(row), json.len()))
     }
 
-    fn row(&self, table: &TableSchema) -> Result<Row, String> {
+    fn row(&self, words: &Words) -> Row {
         match self {
-            Stored::Shared(row, _) => Ok(Row::clone(row)),
-            Stored::Json(json) => {
-                let value = serde_json::from_slice(json).map_err(|error| error.to_string())?;
-                decode(&value, table)
-            }
+            Stored::Shared(row, _) => Row::clone(row),
+            Stored::Packed(bytes, _) => words.unpack(bytes).expect("these words have packed it"),
         }
     }
 
@@ -140,7 +143,7 @@ impl Stored {
         const UUID: usize = 36;
         match self {
             Stored::Shared(_, length) => length.saturating_add(UUID),
-            Stored::Json(json) => json.len().saturating_add(UUID),
+            Stored::Packed(_, length) => usize::from(*length).saturating_add(UUID),
         }
     }
 }
@@ -188,7 +191,7 @@ fn apply_difference(mut row: Row, difference: &Value, table: &TableSchema) -> Re
     Ok(row)
 }
 
-/// Longest row that is kept as JSON, in bytes. Longer ones would take long to parse for each
+/// Longest row that is packed, in bytes of JSON. Longer ones would take long to unpack for each
 /// change.
 const JSON_MAX: usize = 1024;
 

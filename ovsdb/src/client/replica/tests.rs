@@ -48,10 +48,10 @@ fn content(rows: impl IntoIterator<Item = RowChange>) -> Content {
 }
 
 fn stored(replica: &Replica) -> Content {
-    let (schema, mut content) = (schema(), Content::new());
+    let mut content = Content::new();
     for (table, rows) in &replica.tables {
         for (uuid, row) in rows {
-            let row = row.row(&schema.tables[table]).expect("it was a row");
+            let row = row.row(&replica.words);
             content.insert((table.to_string(), *uuid), row);
         }
     }

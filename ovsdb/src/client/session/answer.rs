@@ -5,7 +5,9 @@
 //! to close the connection. A monitor's first answer updates its *replica*, the copy of the rows,
 //! and becomes an event in its *mailbox*, the queue to the reader.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::collections::HashMap;
+use std::hash::BuildHasher as _;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
 use serde_json::{Value, json};
 use tracing::{debug, warn};
@@ -102,9 +104,9 @@ impl Session {
                 ));
             }
         };
-        let schema = DatabaseSchema::from_json(&json).map_err(|error| error.to_string())?;
+        let schema = shared(&json)?;
         match &self.schema {
-            Some(known) if **known == schema => {}
+            Some(known) if *known == schema => {}
             known => {
                 if known.is_some() {
                     // Differences do not apply to rows of another schema: request snapshots.
@@ -113,7 +115,7 @@ impl Session {
                         .values_mut()
                         .for_each(|monitor| monitor.last_id = Uuid::nil());
                 }
-                self.schema = Some(shared(schema));
+                self.schema = Some(schema);
             }
         }
         self.resume();
@@ -292,18 +294,22 @@ impl Session {
     }
 }
 
-/// Shares equal schemas between connections. The nodes of a cluster mostly have the same, and Open
-/// vSwitch's takes 130 kB.
-fn shared(schema: DatabaseSchema) -> Arc<DatabaseSchema> {
-    static KNOWN: Mutex<Vec<Weak<DatabaseSchema>>> = Mutex::new(Vec::new());
-    // The list is consistent at every step, so a panic elsewhere does not matter.
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    known.retain(|schema| schema.strong_count() > 0);
-    let mut same = known.iter().filter_map(Weak::upgrade);
-    if let Some(same) = same.find(|same| **same == schema) {
-        return same;
+/// Parses a schema, unless another connection has it. The nodes of a cluster mostly have the same,
+/// and Open vSwitch's takes 130 kB.
+fn shared(json: &Value) -> Result<Arc<DatabaseSchema>, String> {
+    static KNOWN: LazyLock<Mutex<HashMap<u64, Weak<DatabaseSchema>>>> =
+        LazyLock::new(Mutex::default);
+    // The map is consistent at every step, so a panic elsewhere does not matter.
+    let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    // The hash has a random key, so that no server can aim at the schema of another.
+    let hasher = known().hasher().clone();
+    let hash = hasher.hash_one(json.to_string());
+    if let Some(same) = known().get(&hash).and_then(Weak::upgrade) {
+        return Ok(same);
     }
-    let schema = Arc::new(schema);
-    known.push(Arc::downgrade(&schema));
-    schema
+    let schema = Arc::new(DatabaseSchema::from_json(json).map_err(|error| error.to_string())?);
+    let mut known = known();
+    known.retain(|_, it| it.strong_count() > 0);
+    known.insert(hash, Arc::downgrade(&schema));
+    Ok(schema)
 }
