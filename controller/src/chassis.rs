@@ -129,6 +129,8 @@ pub struct Facts {
 pub struct Chassis {
     configuration: Configuration,
     rows: Rows,
+    /// `None` after a change of the rows that it depends on.
+    bridge: Option<bridge::Plan>,
     claims: Claims,
     /// `None` until the list has arrived.
     localnets: Option<Arc<Localnets>>,
@@ -196,6 +198,7 @@ impl Chassis {
         Chassis {
             configuration,
             rows: Rows::default(),
+            bridge: None,
             claims: Claims::default(),
             localnets: None,
             watches: None,
@@ -281,7 +284,7 @@ impl Chassis {
         let mut effects = Vec::new();
         match event {
             Event::Database(weft_ovsdb::Event::Snapshot(rows)) => {
-                self.rows = Rows::default();
+                (self.rows, self.bridge) = (Rows::default(), None);
                 self.claims.forget_interfaces();
                 self.rows.apply(&rows, &mut self.claims);
                 self.synchronize(&mut effects);
@@ -290,7 +293,9 @@ impl Chassis {
                 }
             }
             Event::Database(weft_ovsdb::Event::Changes(rows)) => {
-                self.rows.apply(&rows, &mut self.claims);
+                if self.rows.apply(&rows, &mut self.claims) {
+                    self.bridge = None;
+                }
                 // After a reconnect, a server that keeps its history sends only the missed changes.
                 if self.facts.is_some() {
                     self.synchronize(&mut effects);
@@ -393,7 +398,10 @@ impl Chassis {
         problems.extend(self.failure.iter().cloned());
         let mut faults = BTreeSet::new();
         host::check(&self.rows, &mut faults);
-        let mut plan = bridge::plan(&self.rows, &self.configuration, &mut problems);
+        let plan = || bridge::plan(&self.rows, &self.configuration);
+        let mut plan = self.bridge.get_or_insert_with(plan).clone();
+        debug_assert_eq!(plan, bridge::plan(&self.rows, &self.configuration));
+        problems.append(&mut plan.problems);
         // In one transaction, so that the guard port is gone when the datapath changes.
         (plan.operations).extend(encryption::plan(&self.rows, self.step, &mut faults));
         let localnets = self.localnets.as_deref();

@@ -28,6 +28,7 @@ use super::{Configuration, Rows, encap_ip, host, ofport};
 use crate::nodes::ControllerTarget;
 
 /// Operations for the bridge, and its current state.
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Plan {
     pub(super) operations: Vec<Operation>,
     pub(super) bridge_name: String,
@@ -35,22 +36,20 @@ pub(super) struct Plan {
     pub(super) exists: bool,
     /// OpenFlow port of the tunnel, once it is open.
     pub(super) tunnel: Option<Ofport>,
+    pub(super) problems: BTreeSet<String>,
 }
 
-pub(super) fn plan(
-    rows: &Rows,
-    configuration: &Configuration,
-    problems: &mut BTreeSet<String>,
-) -> Plan {
+pub(super) fn plan(rows: &Rows, configuration: &Configuration) -> Plan {
     let mut plan = Plan {
         operations: Vec::new(),
         bridge_name: rows.integration_name().to_owned(),
         exists: false,
         tunnel: None,
+        problems: BTreeSet::new(),
     };
     // ovs-vswitchd creates this row at its first start. A bridge needs it.
     let Some(open_vswitch) = rows.root() else {
-        problems.insert(
+        plan.problems.insert(
             "the database has no Open_vSwitch row; start ovs-vswitchd on the node".to_owned(),
         );
         return plan;
@@ -72,7 +71,7 @@ pub(super) fn plan(
         None => builder.new_bridge(&plan.bridge_name),
     };
     builder.configure(&mut wanted);
-    builder.set_controllers(&mut wanted, problems);
+    builder.set_controllers(&mut wanted, &mut plan.problems);
     let local_ip = encap_ip(rows, configuration, &mut BTreeSet::new());
     let local_ip = local_ip.map(|ip| ip.to_string());
     let is_ours = |it: &&Interface| it.name == TUNNEL_NAME && rows.is_attached(&it.uuid);

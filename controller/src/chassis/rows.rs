@@ -24,6 +24,7 @@ use weft_untrusted::printable;
 use super::PROBLEM_MAX;
 use super::claims::Claims;
 use super::link::Links;
+use crate::maps::SetOrRemove as _;
 use crate::visits::CountedMap;
 
 /// See the [module](self).
@@ -55,10 +56,14 @@ pub(super) struct Rows {
 
 impl Rows {
     /// Applies changes. Passes changed interfaces to `claims`, and those that have come or gone.
-    pub(super) fn apply(&mut self, changes: &[RowChange], claims: &mut Claims) {
-        let mut lists_have_changed = false;
+    ///
+    /// Returns false if the changes concern only ports that are no infrastructure.
+    pub(super) fn apply(&mut self, changes: &[RowChange], claims: &mut Claims) -> bool {
+        let (mut lists_have_changed, mut is_relevant) = (false, false);
+        let (attached, mut bridges) = (self.attached_tunnels(), Vec::new());
         for change in changes {
             let uuid = change.uuid;
+            is_relevant |= self.is_whole(change);
             self.bad.remove(&uuid);
             match &*change.table {
                 OpenVSwitch::NAME => store(self.parse(change), uuid, &mut self.open_vswitch),
@@ -66,7 +71,7 @@ impl Rows {
                     let mut bridge = self.parse::<Bridge>(change);
                     let ports = bridge.as_mut().map(|it| std::mem::take(&mut it.ports));
                     store(ports.map(sorted), uuid, &mut self.all_ports);
-                    store(bridge, uuid, &mut self.bridges);
+                    bridges.push((uuid, self.bridges.set_or_remove(uuid, bridge)));
                     lists_have_changed = true;
                 }
                 Port::NAME => {
@@ -82,11 +87,34 @@ impl Rows {
                 Manager::NAME => store(self.parse(change), uuid, &mut self.managers),
                 _ => {}
             }
+            is_relevant |= self.is_whole(change);
         }
         if lists_have_changed {
             self.list_infrastructure();
         }
         self.follow_integration_bridge(claims);
+        is_relevant
+            || attached != self.attached_tunnels()
+            || (bridges.iter()).any(|(uuid, old)| self.bridges.get(uuid) != old.as_ref())
+    }
+
+    /// Returns whether all columns of a changed row are kept. A bridge lacks the ports of pods.
+    fn is_whole(&self, change: &RowChange) -> bool {
+        match &*change.table {
+            Bridge::NAME => false,
+            Port::NAME => self.ports.contains_key(&change.uuid),
+            Interface::NAME => self.interfaces.contains_key(&change.uuid),
+            _ => true,
+        }
+    }
+
+    /// Returns the tunnel interfaces of the integration bridge. A port of any name may have one.
+    fn attached_tunnels(&self) -> Vec<Uuid> {
+        let tunnels = self.interfaces.values().filter(|it| it.name == TUNNEL_NAME);
+        tunnels
+            .map(|it| it.uuid)
+            .filter(|it| self.is_attached(it))
+            .collect()
     }
 
     /// Returns the only row of `Open_vSwitch`.
