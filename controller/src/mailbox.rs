@@ -77,6 +77,9 @@ pub struct Delivery {
     pub(crate) layers: Option<Arc<NodeLayers>>,
     /// The node's own flows to install, or to remove (`None`).
     pub flows: FxHashMap<EncodedKey, Option<Arc<CompiledFlow>>>,
+    /// Takes the place of `flows` until a second compilation follows. At a start, the maps of all
+    /// nodes would take more memory than their flows.
+    pub(crate) listed_flows: Vec<FlowChange>,
     /// The node's own groups to install, or to remove (`None`).
     pub groups: BTreeMap<u32, Option<Arc<CompiledGroup>>>,
     /// Meters to install, or to remove (`None`).
@@ -134,16 +137,25 @@ impl Delivery {
             .extend(update.directives);
         self.inherited.extend(update.inherited);
         self.reused.extend(update.reused);
-        self.add(update.delta, generation);
+        let mut delta = update.delta;
+        if self.flows.is_empty() && self.listed_flows.is_empty() {
+            self.listed_flows = std::mem::take(&mut delta.flows);
+        }
+        self.add(delta, generation);
+    }
+
+    /// Returns the node's own flows to install, or to remove (`None`).
+    pub(crate) fn own_flows(&self) -> impl Iterator<Item = OwnFlow<'_>> {
+        let merged = self.flows.iter().map(|(key, flow)| (key, flow.as_ref()));
+        self.listed_flows.iter().map(own_flow).chain(merged)
     }
 
     /// Adds changes. A later change of a key replaces an earlier one.
     pub fn add(&mut self, delta: NodeDelta, generation: Option<u64>) {
-        for change in delta.flows {
-            match change {
-                FlowChange::Put(flow) => self.flows.insert(flow.key().clone(), Some(flow)),
-                FlowChange::Remove(key) => self.flows.insert(key, None),
-            };
+        if !delta.flows.is_empty() {
+            let listed = std::mem::take(&mut self.listed_flows);
+            let changes = listed.iter().chain(&delta.flows).map(own_flow);
+            (self.flows).extend(changes.map(|(key, flow)| (key.clone(), flow.cloned())));
         }
         for change in delta.groups {
             match change {
@@ -158,6 +170,15 @@ impl Delivery {
             };
         }
         self.generation = generation.or(self.generation);
+    }
+}
+
+type OwnFlow<'a> = (&'a EncodedKey, Option<&'a Arc<CompiledFlow>>);
+
+fn own_flow(change: &FlowChange) -> OwnFlow<'_> {
+    match change {
+        FlowChange::Put(flow) => (flow.key(), Some(flow)),
+        FlowChange::Remove(key) => (key, None),
     }
 }
 
@@ -208,5 +229,24 @@ mod tests {
             let expected = (host != 9).then_some(last);
             assert_eq!(kept.as_deref(), expected.as_deref());
         }
+    }
+
+    #[test]
+    fn the_flows_of_a_compilation_are_merged_once_others_follow() {
+        let [old, new, other] = ["cookie=1,ip", "cookie=2,ip", "arp"].map(|it| {
+            let flow = format!("{it},actions=drop").parse().expect("a flow");
+            Arc::new(CompiledFlow::new(flow).expect("encodes"))
+        });
+        let mut delivery = Delivery::default();
+        for (flows, merged) in [(vec![&old, &other], 0), (vec![], 0), (vec![&new], 2)] {
+            let mut update = NodeUpdate::default();
+            update.delta.flows = flows.into_iter().cloned().map(FlowChange::Put).collect();
+            delivery.update(update, None);
+            assert_eq!(
+                (delivery.own_flows().count(), delivery.flows.len()),
+                (2, merged)
+            );
+        }
+        assert_eq!(delivery.flows[old.key()], Some(new));
     }
 }

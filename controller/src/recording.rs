@@ -231,10 +231,10 @@ pub(crate) fn session_event(
 
 fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
     // Sorted, because the order in the map is random. The session does not depend on it.
-    let flows = BTreeMap::from_iter(&delivery.flows);
+    let flows = BTreeMap::from_iter(delivery.own_flows());
     let flows = |is_wanted: bool| {
         let flows = flows.iter().filter(|(_, flow)| flow.is_some() == is_wanted);
-        Vec::from_iter(flows.map(|(key, flow)| Recorded::write(*key, flow.as_deref())))
+        Vec::from_iter(flows.map(|(key, flow)| Recorded::write(*key, flow.map(Arc::as_ref))))
     };
     let (groups, meters) = (delivery.groups.iter(), delivery.meters.iter());
     let bandwidths = delivery.meters.values().flatten().filter_map(|it| {

@@ -477,12 +477,12 @@ impl Session {
                 sender.directive_changed(&key, directive.as_deref());
             }
         }
-        self.markers.is_outdated |=
-            delivery.layers.is_some() || !delivery.flows.is_empty() || !delivery.groups.is_empty();
-        for (key, flow) in delivery.flows {
-            let old = self.flows.own(&key).map(|it| &**it);
-            self.markers.own_flows.replace(old, flow.as_deref());
-            self.flows.want(&key, flow);
+        self.markers.is_outdated |= delivery.layers.is_some() || !delivery.groups.is_empty();
+        for (key, flow) in delivery.own_flows() {
+            self.markers.is_outdated = true;
+            let old = self.flows.own(key).map(|it| &**it);
+            self.markers.own_flows.replace(old, flow.map(|it| &**it));
+            self.flows.want(key, flow.cloned());
         }
         for (id, group) in delivery.groups {
             let old = self.groups.own(&id).map(|it| &**it);
