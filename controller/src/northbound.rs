@@ -7,7 +7,7 @@
 //!                │                           └──▶ addressing of ports ──▶ chassis/answer.rs
 //!                └──▶ nb_cfg
 //!                ├──▶ localnet ports ──▶ chassis/patch.rs
-//! up, sb_cfg, hv_cfg: wanted − rows ──▶ one transaction
+//! up, sb_cfg, hv_cfg: wanted − rows ──▶ one transaction at a time
 //! ```
 //!
 //! The *terms* of a port say which interface may claim it. Its *answer* is the configuration that
@@ -37,8 +37,9 @@ use crate::chassis::Localnets;
 use crate::health_check;
 use crate::maps::SetOrRemove as _;
 use crate::ports::Terms;
+use crate::visits::visit;
 
-use addressing::{Addressing, derive};
+use addressing::{Addressing, derive, first_entry};
 
 mod addressing;
 mod needs;
@@ -272,16 +273,17 @@ impl Northbound {
     pub fn addressing(&self, port: &str) -> Option<Addressing> {
         let port = &*self.named(port)?.row;
         let given = |key| port.external_ids.get(key).map(str::to_owned);
-        // The search for networks reads all ports of the switch, and given addresses need none.
-        let networks = || match port.external_ids.contains_key(keys::ADDRESSES) {
-            true => Vec::new(),
-            false => self.router_networks(port.uuid),
+        let mut addressing = match given(keys::ADDRESSES) {
+            Some(addresses) => Addressing {
+                mac: first_entry(port).map(|(mac, _)| mac.to_owned()),
+                addresses,
+                gateways: given(keys::GATEWAYS).unwrap_or_default(),
+                ..Addressing::default()
+            },
+            None => derive(port, self.switch_of(port.uuid), || {
+                self.router_networks(port.uuid)
+            }),
         };
-        let mut addressing = derive(port, self.switch_of(port.uuid), networks);
-        if let Some(addresses) = given(keys::ADDRESSES) {
-            addressing.addresses = addresses;
-            addressing.gateways = given(keys::GATEWAYS).unwrap_or_default();
-        }
         addressing.further = given(keys::SECONDARY).unwrap_or_default();
         addressing.peers = port.options.get(keys::PEERS).unwrap_or_default().to_owned();
         Some(addressing)
@@ -299,7 +301,10 @@ impl Northbound {
             && let Some(known) = self.ports.get_mut(uuid)
         {
             known.up = Some(up);
-            self.up_pending.insert(*uuid);
+            match known.stored_up == known.up {
+                true => self.up_pending.remove(uuid),
+                false => self.up_pending.insert(*uuid),
+            };
             self.health_checks.touch(port);
             self.virtual_ports.touch(port);
         }
@@ -328,8 +333,15 @@ impl Northbound {
     /// if they are correct.
     #[must_use]
     pub fn write_back(&mut self, progress: &Progress) -> Vec<Operation> {
+        self.write_some(progress, usize::MAX)
+    }
+
+    /// Like [`Northbound::write_back`], for at most this number of ports. Progress follows with the
+    /// last of them, because a client that has waited for it reads `up`.
+    pub(crate) fn write_some(&mut self, progress: &Progress, ports: usize) -> Vec<Operation> {
         let mut operations = Vec::new();
-        for uuid in &self.up_pending {
+        for uuid in self.up_pending.iter().take(ports) {
+            visit();
             if let Some(port) = self.ports.get(uuid).filter(|port| port.up.is_some()) {
                 let with = |up| PortRow {
                     uuid: *uuid,
@@ -339,7 +351,9 @@ impl Northbound {
                 operations.extend(with(port.up).update_from(&with(port.stored_up)));
             }
         }
-        if let Some(global) = &self.global {
+        if let Some(global) = &self.global
+            && self.up_pending.len() <= ports
+        {
             let mut wanted = NbGlobal::clone(global);
             if let Some(stamp) = progress.sb_cfg.filter(|stamp| stamp.cfg != global.sb_cfg) {
                 let seen = self.seen.filter(|seen| seen.cfg == stamp.cfg);

@@ -101,29 +101,29 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
             .is_installed()
             .then(|| mutation(row, &answer.port, &[], marks));
     }
-    let mut wanted: Vec<(&str, String)> = Vec::new();
-    let mac = answer.mac.clone().unwrap_or_default();
-    wanted.push((keys::ADDRESSES, answer.addresses.clone()));
-    wanted.push((keys::GATEWAYS, answer.gateways.clone()));
-    wanted.push((keys::MTU, answer.mtu.to_string()));
+    let (mac, mtu) = (answer.mac.as_deref(), answer.mtu.to_string());
+    let installed_ms = answer.installed_ms.filter(|_| !written.is_installed());
+    let installed_ms = installed_ms.map(|it| it.to_string());
+    let mut wanted: Vec<(&str, &str)> = Vec::with_capacity(KEYS.len());
+    wanted.push((keys::ADDRESSES, &answer.addresses));
+    wanted.push((keys::GATEWAYS, &answer.gateways));
+    wanted.push((keys::MTU, &mtu));
     // These keys are absent if they have no value.
     let mut emptied: Vec<&str> = Vec::new();
     for (key, value) in [
-        (keys::MAC, &mac),
+        (keys::MAC, mac.unwrap_or_default()),
         (keys::SECONDARY, &answer.further),
         (keys::PEERS, &answer.peers),
     ] {
         if !value.is_empty() {
-            wanted.push((key, value.clone()));
+            wanted.push((key, value));
         } else if !written.has(key, None) {
             emptied.push(key);
         }
     }
-    if let Some(installed_ms) = answer.installed_ms
-        && !written.is_installed()
-    {
-        wanted.push((keys::OVN_INSTALLED, "true".to_owned()));
-        wanted.push((keys::OVN_INSTALLED_TS, installed_ms.to_string()));
+    if let Some(installed_ms) = &installed_ms {
+        wanted.push((keys::OVN_INSTALLED, "true"));
+        wanted.push((keys::OVN_INSTALLED_TS, installed_ms));
     }
     wanted.retain(|(key, value)| !written.has(key, Some(value)));
     if wanted.is_empty() && emptied.is_empty() {
@@ -133,7 +133,7 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
 }
 
 /// Returns the operation that sets and removes keys of an interface, if it still claims `port`.
-fn mutation(row: Uuid, port: &str, wanted: &[(&str, String)], emptied: Vec<&str>) -> Operation {
+fn mutation(row: Uuid, port: &str, wanted: &[(&str, &str)], emptied: Vec<&str>) -> Operation {
     let conditions = vec![Condition::uuid(row), includes(keys::IFACE_ID, port)];
     let wanted = wanted.iter().map(|(key, value)| (*key, Some(value)));
     let all = wanted.chain(emptied.into_iter().map(|key| (key, None)));

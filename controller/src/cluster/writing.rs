@@ -87,7 +87,7 @@ impl Cluster {
             return;
         }
         self.writing.turn = Turn::Free;
-        let mut operations = self.northbound.write_back(&self.goals.progress);
+        let mut operations = self.northbound.write_some(&self.goals.progress, PORTS_MAX);
         operations.extend(self.restore_ipsec());
         operations.extend(self.write_next_hops(now));
         operations.extend(self.write_records());
@@ -102,3 +102,5 @@ impl Cluster {
 
 /// Pause after a refused transaction.
 const WRITE_PAUSE: Duration = Duration::from_secs(2);
+/// Most ports in a transaction. Each takes a kilobyte, and nodes wait while it runs.
+const PORTS_MAX: usize = 512;

@@ -37,32 +37,18 @@ pub(super) fn derive(
     switch: Option<&LogicalSwitch>,
     networks: impl FnOnce() -> Vec<String>,
 ) -> Addressing {
-    let entries = port
-        .addresses
-        .iter()
-        .filter(|entry| port.dynamic_addresses.is_none() || !entry.ends_with("dynamic"))
-        .chain(port.dynamic_addresses.as_deref());
-    let mut words = Vec::new();
-    for entry in entries {
-        let mut entry = entry.split_whitespace();
-        // Skips "unknown", "router" and "dynamic".
-        if let Some(mac) = entry.next().filter(|word| is_mac(word)) {
-            words = std::iter::once(mac).chain(entry).collect();
-            break;
-        }
-    }
-    let Some((mac, addresses)) = words.split_first() else {
+    let Some((mac, addresses)) = first_entry(port) else {
         return Addressing::default();
     };
     let networks: Vec<IpNet> = networks().iter().filter_map(|text| network(text)).collect();
-    let parse = |word: &&str| match network(word) {
+    let parse = |word: &str| match network(word) {
         Some(network) => Some((network.addr(), Some(network.prefix_len()))),
         None => Some((word.parse().ok()?, None)),
     };
-    let mut parsed: Vec<(IpAddr, Option<u8>)> = addresses.iter().map_while(parse).collect();
+    let mut parsed: Vec<(IpAddr, Option<u8>)> = addresses.map_while(parse).collect();
     parsed.sort_by_key(|(address, _)| address.is_ipv6());
     let mut addressing = Addressing {
-        mac: Some((*mac).to_owned()),
+        mac: Some(mac.to_owned()),
         ..Addressing::default()
     };
     let mut gateways: Vec<String> = Vec::new();
@@ -86,6 +72,18 @@ pub(super) fn derive(
     addressing.addresses = lines.join(" ");
     addressing.gateways = gateways.join(" ");
     addressing
+}
+
+/// Returns the first MAC of a port, and the words that follow it.
+pub(super) fn first_entry(port: &PortRow) -> Option<(&str, impl Iterator<Item = &str>)> {
+    let entries = port.addresses.iter();
+    let entries = entries.filter(|it| port.dynamic_addresses.is_none() || !it.ends_with("dynamic"));
+    let mut entries = entries.chain(port.dynamic_addresses.as_deref());
+    entries.find_map(|entry| {
+        let mut words = entry.split_whitespace();
+        // Skips "unknown", "router" and "dynamic".
+        Some((words.next().filter(|word| is_mac(word))?, words))
+    })
 }
 
 /// The prefix length of an address that is in none of the routers' networks. Without a router of

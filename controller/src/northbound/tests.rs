@@ -157,3 +157,46 @@ fn a_row_of_an_optional_table_is_passed_on_and_counts_as_deleted_while_it_is_inv
         (vec![false], 1)
     );
 }
+
+/// Returns the change of a port with this value of `up`.
+fn port_with(number: u128, up: bool) -> RowChange {
+    let mut change = row(PortRow::NAME, number, &number.to_string());
+    change.row = change.row.map(|it| Row::clone(&it).with("up", up).into());
+    change
+}
+
+#[test]
+fn a_port_that_is_up_already_is_not_visited_by_every_write() {
+    let mut northbound = Northbound::default();
+    northbound.apply_event(Event::Snapshot(vec![port_with(1, true)]));
+    northbound.set_up("1", true);
+    let before = crate::visits::VISITS.get();
+    assert_eq!(northbound.write_back(&Progress::default()), []);
+    assert_eq!(crate::visits::VISITS.get(), before);
+    // An earlier write arrives.
+    northbound.apply_event(Event::Changes(vec![port_with(1, false)]));
+    assert_eq!(northbound.write_back(&Progress::default()).len(), 1);
+}
+
+#[test]
+fn progress_is_written_with_the_last_of_many_ports() {
+    let mut northbound = Northbound::default();
+    let ports = (1..=3).map(|number| port_with(number, false));
+    let rows = ports.chain([row(NbGlobal::NAME, 9, "")]);
+    northbound.apply_event(Event::Snapshot(rows.collect()));
+    for port in ["1", "2", "3"] {
+        northbound.set_up(port, true);
+    }
+    let hv_cfg = Some(Stamp { cfg: 1, at_ms: 1 });
+    let progress = Progress {
+        hv_cfg,
+        sb_cfg: None,
+    };
+    let written = |northbound: &mut Northbound| {
+        let operations = northbound.write_some(&progress, 2).into_iter();
+        Vec::from_iter(operations.map(|it| format!("{it:?}").contains("hv_cfg")))
+    };
+    assert_eq!(written(&mut northbound), [false, false]);
+    northbound.apply_event(Event::Changes(vec![port_with(1, true), port_with(2, true)]));
+    assert_eq!(written(&mut northbound), [false, true]);
+}
