@@ -241,9 +241,10 @@ fn enter(
         // Packets from the host are tracked if the port's replies would otherwise meet ACLs: always
         // if administrators' ACLs apply to packets to the host, and else for the probes of a
         // service mesh, whose addresses are not exempt as destinations.
+        let has_family = |probe: &IpAddr| hosts.iter().any(|it| it.is_ipv4() == probe.is_ipv4());
         let tracked = match is_host_policed {
             true => Expr::True,
-            false => Expr::any(MESH_PROBES.map(sent_from)),
+            false => Expr::any(MESH_PROBES.into_iter().filter(has_family).map(sent_from)),
         };
         let of_host = to_it() & Symbol::OriginHost.is(1) & tracked;
         let track = [begin(modes), vec![Action::next()]].concat();
