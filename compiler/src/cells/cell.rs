@@ -672,7 +672,7 @@ macro_rules! table {
     /// Number of a conjunctive match, by the UUID that identifies it.
     number ConjunctionNumber(conjunction: Uuid) -> u32;
     /// The flows of a unit by node.
-    computed PlacedUnit(unit: unit::Unit) -> Arc<unit::PlacedUnit> = unit::place;
+    computed PlacedUnit(unit: unit::Unit) -> unit::PlacedUnit = unit::place;
     /// The nodes that have the layer of a set, sorted.
     computed NodesOfLayer(set: Arc<NodeSet>) -> Arc<[NodeName]> = unit::nodes_of_layer;
 
@@ -718,7 +718,7 @@ impl Engine {
     }
 
     /// Every unit with its flows by node.
-    pub(crate) fn placed(&self) -> impl Iterator<Item = (&unit::Unit, &Arc<unit::PlacedUnit>)> {
+    pub(crate) fn placed(&self) -> impl Iterator<Item = (&unit::Unit, &unit::PlacedUnit)> {
         self.values::<PlacedUnit>()
             .map(|(key, unit)| (&key.0, unit))
     }

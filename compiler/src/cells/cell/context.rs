@@ -67,8 +67,8 @@ pub(crate) struct Context {
 #[derive(Debug)]
 pub(crate) struct Replaced {
     pub(crate) unit: Unit,
-    pub(crate) old: Option<Arc<PlacedUnit>>,
-    pub(crate) new: Option<Arc<PlacedUnit>>,
+    pub(crate) old: Option<PlacedUnit>,
+    pub(crate) new: Option<PlacedUnit>,
 }
 
 /// Changes for the controller that are no flows. `None` stands for a removal.

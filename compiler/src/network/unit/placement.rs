@@ -15,13 +15,22 @@ use crate::cells::cell::{self, Engine, Entry as _, Key, Member, Reader};
 use crate::engine::{Members, Tally};
 use crate::network::node::NodeName;
 use crate::output::compilation::CompiledFlow;
-use crate::output::compilation::unit::{CompiledUnit, Entries, Part, PlacedUnit, SharedPart, Unit};
+use crate::output::compilation::unit::{
+    CompiledUnit, Entries, Part, PlacedUnit, Resolved, SharedPart, Unit,
+};
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::renumber;
 
 /// Assigns the entries of each scope of a unit to a layer or to a list of nodes.
-pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUnit>> {
+pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<PlacedUnit> {
     let compiled = reader.read(cell::CompiledUnit(unit)).cloned()?;
+    let is_at_known = |(scope, _): &(Scope, _)| match scope {
+        Scope::At(node) => reader.read(cell::Node(node.clone())).is_some(),
+        Scope::Everywhere | Scope::On { .. } => false,
+    };
+    if compiled.conjunctive.is_empty() && compiled.parts.iter().all(is_at_known) {
+        return Some(PlacedUnit::AsCompiled(compiled));
+    }
     let number = |identity| reader.read(cell::ConjunctionNumber(identity)).copied();
     let entries = numbered(&compiled, number);
     let (mut parts, mut shared) = (Vec::with_capacity(entries.len()), Vec::new());
@@ -36,7 +45,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUni
         }
     }
     let (parts, shared) = (parts.into(), shared.into());
-    Some(Arc::new(PlacedUnit { parts, shared }))
+    Some(PlacedUnit::Resolved(Arc::new(Resolved { parts, shared })))
 }
 
 /// Returns the nodes of a set, sorted.

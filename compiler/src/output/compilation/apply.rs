@@ -16,7 +16,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::change::NodeChange;
 use super::layers::Layers;
 use super::node_state::Contributor;
-use super::unit::{Part, PlacedUnit, Unit};
+use super::unit::{PlacedUnit, Unit};
 use super::{CompiledFlow, CompiledGroup, NodeState};
 use crate::network::node::NodeName;
 use crate::output::directive::Directive;
@@ -86,31 +86,30 @@ pub(super) fn replace(
     new: Option<&PlacedUnit>,
     states: &mut States,
 ) {
-    let empty = PlacedUnit::default();
-    let (old, new) = (old.unwrap_or(&empty), new.unwrap_or(&empty));
-    match old.parts.is_empty() {
+    match (old.filter(|it| it.parts().next().is_some()), new) {
+        (None, None) => {}
         // Most changed units are new.
-        true => fill(&unit, new, states),
-        false => carry_over(&Contributor::own(unit), old, new, states),
+        (None, Some(new)) => fill(&unit, new, states),
+        (Some(old), new) => carry_over(&Contributor::own(unit), old, new, states),
     }
 }
 
 /// Adds a unit's flows and groups to nodes that have none of them yet.
 pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
     let mut contributor = None;
-    for part in &placed.parts {
-        for node in &part.nodes {
+    for (nodes, entries) in placed.parts() {
+        for node in nodes {
             let Some(state) = states.change(node) else {
                 continue;
             };
             let contributor = contributor.get_or_insert_with(|| Contributor::own(unit.clone()));
-            let flows = part.entries.flows.iter();
+            let flows = entries.flows.iter();
             flows.for_each(|flow| state.put(contributor, flow));
-            part.entries
+            entries
                 .groups
                 .iter()
                 .for_each(|group| state.put_group(group));
-            for it in &part.entries.directives {
+            for it in &entries.directives {
                 state.directives.set(contributor, it.key(), Some(it));
             }
         }
@@ -118,10 +117,15 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
 }
 
 /// Applies the differences between two versions of a unit.
-fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, states: &mut States) {
-    let moved = moved_nodes(old, new);
+fn carry_over(
+    contributor: &Contributor,
+    old: &PlacedUnit,
+    new: Option<&PlacedUnit>,
+    states: &mut States,
+) {
+    let moved = new.and_then(|new| moved_nodes(old, new));
     let is_affected = |node: &NodeName| moved.as_ref().is_none_or(|it| it.contains(node));
-    let (old, new) = (by_node(old, is_affected), by_node(new, is_affected));
+    let (old, new) = (by_node(Some(old), is_affected), by_node(new, is_affected));
     let mut touched: BTreeSet<&NodeName> = old.keys().copied().collect();
     touched.extend(new.keys().copied());
     let nothing = Share::default();
@@ -175,11 +179,14 @@ fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, sta
 /// Returns the nodes that have joined or left a part, as when a switch gets its first port on a
 /// node. `None` if the flows or groups of a part have changed too.
 fn moved_nodes<'a>(old: &'a PlacedUnit, new: &'a PlacedUnit) -> Option<BTreeSet<&'a NodeName>> {
-    let pairs = || old.parts.iter().zip(&new.parts);
-    let is_same =
-        old.parts.len() == new.parts.len() && pairs().all(|(old, new)| old.entries == new.entries);
-    let differing = |(old, new): (&'a Part, &'a Part)| {
-        let [old, new] = [old, new].map(|part| BTreeSet::from_iter(&part.nodes));
+    let pairs = || {
+        old.parts()
+            .zip(new.parts())
+            .map(|(old, new)| [old.0, new.0])
+    };
+    let is_same = old.parts().map(|it| it.1).eq(new.parts().map(|it| it.1));
+    let differing = |nodes: [&'a [NodeName]; 2]| {
+        let [old, new] = nodes.map(BTreeSet::from_iter);
         Vec::from_iter(old.symmetric_difference(&new).copied())
     };
     is_same.then(|| pairs().flat_map(differing).collect())
@@ -187,16 +194,16 @@ fn moved_nodes<'a>(old: &'a PlacedUnit, new: &'a PlacedUnit) -> Option<BTreeSet<
 
 /// The flows and groups of a unit on some nodes.
 fn by_node(
-    placed: &PlacedUnit,
+    placed: Option<&PlacedUnit>,
     is_wanted: impl Fn(&NodeName) -> bool,
 ) -> BTreeMap<&NodeName, Share<'_>> {
     let mut by_node: BTreeMap<&NodeName, Share<'_>> = BTreeMap::new();
-    for part in &placed.parts {
-        for node in part.nodes.iter().filter(|node| is_wanted(node)) {
+    for (nodes, entries) in placed.into_iter().flat_map(PlacedUnit::parts) {
+        for node in nodes.iter().filter(|node| is_wanted(node)) {
             let share = by_node.entry(node).or_default();
-            share.flows.extend(&part.entries.flows);
-            share.directives.extend(&part.entries.directives);
-            let groups = part.entries.groups.iter().map(|group| (group.id, group));
+            share.flows.extend(&entries.flows);
+            share.directives.extend(&entries.directives);
+            let groups = entries.groups.iter().map(|group| (group.id, group));
             share.groups.extend(groups);
         }
     }

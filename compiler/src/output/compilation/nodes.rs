@@ -56,7 +56,7 @@ impl Nodes {
     pub(crate) fn update(&mut self, engine: &mut Engine, take: impl FnMut(NodeName, NodeChange)) {
         let taken_over = self.add_and_remove(engine);
         for Replaced { unit, old, new } in std::mem::take(&mut engine.program_mut().replaced) {
-            let (old, new) = (old.as_deref(), new.as_deref());
+            let (old, new) = (old.as_ref(), new.as_ref());
             self.layers.replace(&unit, shared(old), shared(new));
             apply::replace(unit, old, new, &mut self.states);
         }
@@ -121,5 +121,5 @@ impl Nodes {
 }
 
 fn shared(unit: Option<&PlacedUnit>) -> &[SharedPart] {
-    unit.map_or(&[], |unit| &unit.shared)
+    unit.map_or(&[], PlacedUnit::shared)
 }

@@ -2,8 +2,9 @@
 //!
 //! A *unit* is a piece of the network with flows that are compiled together, such as a port. In its
 //! [`CompiledUnit`], each flow has a *scope* that describes its nodes, such as "the nodes with a
-//! port of this switch". Its [`PlacedUnit`] resolves the scopes. Each becomes a [`Part`] with a
-//! list of nodes, or a [`SharedPart`] for a *layer*, which stores flows once for many nodes.
+//! port of this switch". Its [`PlacedUnit`] resolves the scopes. Unless all are single nodes,
+//! each becomes a [`Part`] with a list of nodes, or a [`SharedPart`] for a *layer*, which stores
+//! flows once for many nodes.
 
 use std::sync::Arc;
 
@@ -158,12 +159,42 @@ pub(crate) struct ConjunctiveFlow {
 }
 
 /// A unit's flows by node.
-#[derive(Default, PartialEq, Debug)]
-pub(crate) struct PlacedUnit {
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum PlacedUnit {
+    /// Each scope is one known node, so there is nothing to resolve. Most units are such.
+    AsCompiled(Arc<CompiledUnit>),
+    Resolved(Arc<Resolved>),
+}
+
+/// The parts of a unit with scopes that had to be resolved.
+#[derive(PartialEq, Debug)]
+pub(crate) struct Resolved {
     /// One part for each set of nodes.
     pub(crate) parts: Box<[Part]>,
     /// One part for each scope with a layer.
     pub(crate) shared: Box<[SharedPart]>,
+}
+
+impl PlacedUnit {
+    /// Returns the sorted nodes and the entries of each part that is in no layer.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (&[NodeName], &Arc<Entries>)> {
+        let (compiled, resolved): (&[_], &[_]) = match self {
+            PlacedUnit::AsCompiled(unit) => (&unit.parts, &[]),
+            PlacedUnit::Resolved(unit) => (&[], &unit.parts),
+        };
+        let compiled = compiled.iter().filter_map(|(scope, entries)| match scope {
+            Scope::At(node) => Some((std::slice::from_ref(node), entries)),
+            Scope::Everywhere | Scope::On { .. } => None,
+        });
+        compiled.chain(resolved.iter().map(|it| (&*it.nodes, &it.entries)))
+    }
+
+    pub(crate) fn shared(&self) -> &[SharedPart] {
+        match self {
+            PlacedUnit::AsCompiled(_) => &[],
+            PlacedUnit::Resolved(unit) => &unit.shared,
+        }
+    }
 }
 
 /// Compares by address in memory.
