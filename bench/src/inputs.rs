@@ -33,6 +33,20 @@ impl Nodes {
         Ok(Input::Node(name.into(), Some(node)))
     }
 
+    /// Returns the binding of a new port. `None` if its node was not added.
+    pub(crate) fn attach(&mut self, port: &str, node: &str) -> Result<Option<Input>> {
+        let Some(last) = self.last_ofports.get_mut(node) else {
+            return Ok(None);
+        };
+        *last += 1;
+        let binding = Binding {
+            node: NodeName::from(node),
+            ofport: Ofport::new(*last).context("a port number")?,
+            enforced_mtu: None,
+        };
+        Ok(Some(Input::Binding(port.into(), Some(binding))))
+    }
+
     /// Passes on the inputs for changed rows, and the bindings of new ports.
     pub(crate) fn convert(
         &mut self,
@@ -44,15 +58,9 @@ impl Nodes {
             let Some(row) = new.or(old) else { continue };
             if let (NbRow::LogicalSwitchPort(port), true) = (&row, is_new)
                 && let Some(node) = port.options.get(keys::REQUESTED_CHASSIS)
-                && let Some(last) = self.last_ofports.get_mut(node)
+                && let Some(binding) = self.attach(&port.name, node)?
             {
-                *last += 1;
-                let binding = Binding {
-                    node: NodeName::from(node.as_str()),
-                    ofport: Ofport::new(*last).context("a port number")?,
-                    enforced_mtu: None,
-                };
-                apply(Input::Binding(port.name.as_str().into(), Some(binding)));
+                apply(binding);
             }
             apply(Input::Nb(change_of(row, exists)));
         }

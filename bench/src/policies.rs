@@ -5,8 +5,11 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use weft_compiler::internal::{Update, apply_update};
 use weft_compiler::{Compilation, Compiler, NodeName};
-use weft_northd::index::{Config, Index, NbRow, Object, RowDelta};
+use weft_northd::index::{Config, Index, Object};
+use weft_northd::internal::translate;
+use weft_schema::internal::RowUpdate;
 use weft_schema::keys;
 
 use crate::compile::OPTIONS;
@@ -43,7 +46,7 @@ pub(crate) fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> R
         to_rows += begin.elapsed();
     }
     let begin = Instant::now();
-    let changes = index.translate().changes;
+    let changes = translate(&mut index);
     report.line("objects to rows", milliseconds(to_rows + begin.elapsed()))?;
     let for_rows = resident()?.saturating_sub(before);
     let mut node = FirstNode::new()?;
@@ -66,34 +69,11 @@ pub(crate) fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> R
         let new = pod(round % near, APPS + round / near, round % 2, 0)?;
         let begin = Instant::now();
         index.apply(new);
-        let compilation = node.compile(index.translate().changes)?;
+        let compilation = node.compile(translate(&mut index))?;
         times.push(begin.elapsed());
         ensure!(!compilation.changed.is_empty(), "the pod has no flows");
     }
-    report.times("one pod more, to flows", times)?;
-    // No translation can take less than its result does.
-    let (before, begin) = (resident()?, Instant::now());
-    let copies: Vec<NbRow> = index.rows().values().map(copy).collect();
-    let (time, size) = (
-        milliseconds(begin.elapsed()),
-        resident()?.saturating_sub(before),
-    );
-    report.line(
-        "a copy of the rows alone",
-        format_args!("{time}, {size} MiB, {} rows", copies.len()),
-    )
-}
-
-/// Copies a row with all its content. `NbRow::from` would share it.
-fn copy(row: &NbRow) -> NbRow {
-    match row {
-        NbRow::LogicalSwitch(row) => NbRow::LogicalSwitch((**row).clone().into()),
-        NbRow::LogicalSwitchPort(row) => NbRow::LogicalSwitchPort((**row).clone().into()),
-        NbRow::LogicalRouterPort(row) => NbRow::LogicalRouterPort((**row).clone().into()),
-        NbRow::PortGroup(row) => NbRow::PortGroup((**row).clone().into()),
-        NbRow::Acl(row) => NbRow::Acl((**row).clone().into()),
-        few => few.clone(),
-    }
+    report.times("one pod more, to flows", times)
 }
 
 /// Counts the flows of a node whose pods accept workloads on other nodes, with identities and
@@ -108,13 +88,13 @@ pub(crate) fn peers(report: &mut Report) -> Result<()> {
         let objects = chain(namespace, pods)?;
         objects.into_iter().for_each(|object| index.apply(object));
     }
-    let mut changes = index.translate().changes;
+    let mut changes = translate(&mut index);
     for name in ["flows with identities", "flows without"] {
         let mut node = FirstNode::new()?;
         node.compile(changes.clone())?;
         report.line(name, node.flows()?)?;
         for change in &mut changes {
-            if let Some(NbRow::LogicalSwitchPort(row)) = &mut change.new {
+            if let RowUpdate::LogicalSwitchPort(_, Some(row)) = change {
                 std::sync::Arc::make_mut(row)
                     .external_ids
                     .remove(keys::IDENTITY);
@@ -203,9 +183,17 @@ impl FirstNode {
         Ok(Self { compiler, nodes })
     }
 
-    fn compile(&mut self, changes: Vec<RowDelta>) -> Result<Compilation> {
-        self.nodes
-            .convert(changes, |input| self.compiler.apply(input))?;
+    /// Compiles changes in which all ports are new.
+    fn compile(&mut self, changes: Vec<RowUpdate>) -> Result<Compilation> {
+        for change in changes {
+            if let RowUpdate::LogicalSwitchPort(_, Some(port)) = &change
+                && let Some(node) = port.options.get(keys::REQUESTED_CHASSIS)
+                && let Some(binding) = self.nodes.attach(&port.name, node)?
+            {
+                self.compiler.apply(binding);
+            }
+            apply_update(&mut self.compiler, Update::Nb(change));
+        }
         Ok(self.compiler.compile())
     }
 

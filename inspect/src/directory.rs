@@ -27,6 +27,7 @@ use weft_expr::Mac;
 use weft_schema::internal::PortRow;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::internal::staged::is_staged;
+use weft_schema::internal::{AclRow, GroupRow};
 use weft_schema::internal::{RowUpdate, SERVICE_NETWORKS};
 use weft_schema::keys;
 use weft_schema::nb::{self, LoadBalancer};
@@ -49,9 +50,9 @@ pub(crate) struct Directory {
     pub(crate) balancers: Rows<LoadBalancer>,
     balancer_groups: Rows<nb::LoadBalancerGroup>,
     /// Without those of staged policies.
-    pub(crate) acls: Rows<nb::Acl>,
+    pub(crate) acls: Rows<AclRow>,
     pub(crate) staged: staged::Staged,
-    groups: Rows<nb::PortGroup>,
+    groups: Rows<GroupRow>,
     nats: Rows<nb::Nat>,
     routes: Rows<nb::LogicalRouterStaticRoute>,
     /// The `BFD` rows.
@@ -221,7 +222,7 @@ impl Directory {
     fn apply_group(
         &mut self,
         uuid: Uuid,
-        new: Option<&Arc<nb::PortGroup>>,
+        new: Option<&Arc<GroupRow>>,
     ) -> Option<(ChangeKind, String)> {
         let old = self.groups.get(&uuid).cloned();
         replace(&mut self.groups, uuid, new)?;
@@ -444,7 +445,7 @@ fn endpoints(list: &str) -> impl Iterator<Item = &str> {
 }
 
 /// `NetworkPolicy shop/db`, or `ACL NAME`.
-pub fn policy_of(acl: &nb::Acl) -> String {
+pub fn policy_of(acl: &AclRow) -> String {
     let id = |key| acl.external_ids.get(key);
     match (
         id(keys::POLICY).and_then(|it| it.split_once('/')),
@@ -454,7 +455,7 @@ pub fn policy_of(acl: &nb::Acl) -> String {
         (Some((kind, name)), None) => format!("{kind} {name}"),
         _ => format!(
             "ACL {}",
-            acl.name.clone().unwrap_or_else(|| acl.uuid.to_string())
+            (acl.name.as_deref()).map_or_else(|| acl.uuid.to_string(), str::to_owned)
         ),
     }
 }

@@ -73,6 +73,7 @@ use self::edge::holders::Holders;
 use self::edge::pools::Pools;
 use self::ipam::addresses::Addresses;
 use self::objects::id::{NetworkId, PodId, PortId};
+use self::objects::interner::Interner;
 use self::objects::object::namespace_of;
 use self::policies::Policies;
 use self::problems::{Problems, Subject};
@@ -144,6 +145,8 @@ pub struct Index {
     policies: Policies,
     problems: Problems,
     rows: Rows,
+    /// The namespaces and nodes of pods.
+    names: Interner<str>,
     /// True if a translation since [`Index::take_nodes`] has found changed nodes.
     has_other_nodes: bool,
 }
@@ -168,6 +171,7 @@ impl Index {
         let pools = Pools::new(Arc::clone(&settings), old_cidrs.clone());
         Ok(Self {
             own_namespace: "weft-system".to_owned(),
+            names: Interner::default(),
             labels: Labels::default(),
             hosts: Hosts::new(Arc::clone(&settings)),
             migration: Migration::new(old_cidrs),
@@ -420,10 +424,12 @@ impl Index {
         self.apply_pod(pod);
     }
 
-    fn apply_pod(&mut self, pod: Pod) {
+    fn apply_pod(&mut self, mut pod: Pod) {
         if pod.name.is_empty() {
             return;
         }
+        pod.namespace = self.names.share(&pod.namespace);
+        pod.node = pod.node.map(|it| self.names.share(&it));
         let id = pod.id();
         self.hosts.observe_pod(&id, Some(&pod));
         self.migration.observe_pod(&id, Some(&pod));

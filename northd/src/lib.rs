@@ -55,6 +55,15 @@ pub mod internal {
     pub use crate::standalone::manifest::repository::read_manifests;
     pub use crate::standalone::run::run_from_files;
 
+    /// Like [`Index::translate`](crate::index::Index::translate), with the rows as weft holds them.
+    pub fn translate(index: &mut crate::index::Index) -> Vec<weft_schema::internal::RowUpdate> {
+        let updates = index.step().changes.into_iter().filter_map(|it| {
+            let is_written = it.new.is_some();
+            Some(it.new.or(it.old)?.into_update(is_written))
+        });
+        updates.collect()
+    }
+
     /// Returns whether a printed [`Diagnostic`](crate::Diagnostic) only reports an ignored input.
     #[must_use]
     pub fn is_ignored(line: &str) -> bool {

@@ -14,11 +14,9 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation};
-use weft_schema::internal::TextMap;
 use weft_schema::internal::live_migration::ACTIVATION_STRATEGY;
-use weft_schema::nb::{
-    LoadBalancerGroup, LogicalRouter, LogicalSwitch, LogicalSwitchPort, PortGroup,
-};
+use weft_schema::internal::{GroupRow, TextMap};
+use weft_schema::nb::{LoadBalancerGroup, LogicalRouter, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{ColumnError, RowId, Table as _, keys};
 
 use crate::index::{Record, Row, host_record_of};
@@ -350,7 +348,7 @@ impl Northbound {
                 row.name.clone_from(&desired.name);
                 row.ports = members(&desired.ports, &actual.ports);
                 row.acls = members(&desired.acls, &actual.acls);
-                merge(&mut row.external_ids, &desired.external_ids);
+                row.external_ids = merged(&actual.external_ids, &desired.external_ids);
                 row.into()
             }
             (Row::HaChassisGroup(desired), Some(Row::HaChassisGroup(actual))) => {
@@ -360,7 +358,7 @@ impl Northbound {
                 merge(&mut row.external_ids, &desired.external_ids);
                 row.into()
             }
-            (Row::PortGroup(desired), None) if !clashing.is_empty() => PortGroup {
+            (Row::PortGroup(desired), None) if !clashing.is_empty() => GroupRow {
                 ports: members(&desired.ports, &[]),
                 ..(**desired).clone()
             }
@@ -387,7 +385,7 @@ fn merge(actual: &mut BTreeMap<String, String>, desired: &BTreeMap<String, Strin
     actual.extend(desired.clone());
 }
 
-/// Like [`merge`], for a port.
+/// Like [`merge`], for a row that shares its texts with the database.
 fn merged(actual: &TextMap, desired: &TextMap) -> TextMap {
     let others = actual.iter().filter(|(key, _)| !is_own(key));
     match others.clone().next() {

@@ -13,7 +13,6 @@ use rustc_hash::FxHashSet;
 use uuid::Uuid;
 use weft_inspect::internal::{Fate, Opening, trace_all};
 use weft_northd::internal::Row;
-use weft_schema::internal::RowUpdate;
 use weft_schema::keys;
 
 use crate::rules::Rules;
@@ -60,7 +59,7 @@ impl<'a> Excerpt<'a> {
         }
         self.add_networks(&world.rows);
         let rows = world.rows.iter().filter_map(|it| self.reduced(it, rules));
-        let rows = rows.filter_map(|it| RowUpdate::from_row_change(&it.to_change())?.ok());
+        let rows = rows.map(|it| it.into_update(true));
         trace_all(rows.collect(), &self.openings)
     }
 

@@ -14,7 +14,7 @@ use weft_expr::{Constant, Expr, Operand, Relation, Symbol, parse_match};
 use weft_inspect::internal::connections::Transport;
 use weft_inspect::internal::policy_of;
 use weft_schema::internal::domain_name::{self, Pattern};
-use weft_schema::nb::Acl;
+use weft_schema::internal::held::Acl;
 use weft_schema::tier;
 
 /// Texts, each with a number from 1. Numbers are quicker to compare.
@@ -105,7 +105,7 @@ impl Rules {
             }
         }
         let name = row.external_ids.get(domain_name::NAME);
-        let domain = name.and_then(|it| Pattern::parse(it));
+        let domain = name.and_then(Pattern::parse);
         let group = domain.as_ref().map(|it| self.texts.number(&it.to_string()));
         peers.extend(group.map(Peers::Resolved));
         self.latest.insert(row.uuid, self.all.len());

@@ -74,7 +74,7 @@ impl World {
             let number = rules.texts.number(&group.name);
             groups.insert(number);
             let addresses = group.external_ids.get(EGRESS_IP);
-            let addresses = addresses.and_then(|it| egress.get(it.as_str()));
+            let addresses = addresses.and_then(|it| egress.get(it));
             let addresses = addresses.map_or(0, |it| rules.texts.number(it));
             for port in &group.ports {
                 let Some(interface) = ports.get_mut(port) else {

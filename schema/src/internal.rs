@@ -12,23 +12,22 @@ pub mod live_migration;
 pub mod migration;
 pub mod mirror;
 pub mod node;
-mod port_row;
 mod protocol;
 mod row_update;
 pub mod settings;
 pub mod southbound;
 pub mod staged;
-mod text;
 mod virtual_port;
 pub mod vxlan;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+pub use crate::held::{Convert, Viewed};
+pub use crate::nb::{acl::AclRow, logical_switch_port::PortRow, port_group::GroupRow};
+pub use crate::text::{Text, TextMap, TextSet};
 pub use address_range::AddressRange;
-pub use port_row::{Convert, PortRow};
 pub use protocol::Protocol;
 pub use row_update::{RowUpdate, held};
-pub use text::{Text, TextMap, TextSet};
 pub use virtual_port::{VIRTUAL_PARENTS, virtual_parents};
 
 /// Start of the keys of `Open_vSwitch.external_ids` in which a node reports its own problems. A

@@ -34,6 +34,7 @@
 
 pub mod column;
 pub mod health_check;
+mod held;
 pub mod host_ports;
 #[doc(hidden)]
 pub mod internal;
@@ -46,6 +47,7 @@ pub mod secondary;
 pub mod service;
 pub mod shared;
 pub mod table;
+mod text;
 pub mod tier;
 pub mod vswitch;
 mod words;

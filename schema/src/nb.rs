@@ -10,7 +10,7 @@ use weft_ovsdb::DatabaseSchema;
 
 use crate::Table;
 
-mod acl;
+pub(crate) mod acl;
 mod address_set;
 mod bfd;
 mod chassis_template_var;
@@ -31,7 +31,7 @@ mod logical_router_policy;
 mod logical_router_port;
 mod logical_router_static_route;
 mod logical_switch;
-mod logical_switch_port;
+pub(crate) mod logical_switch_port;
 mod logical_switch_port_health_check;
 mod meter;
 mod meter_band;
@@ -42,7 +42,7 @@ mod nb_global;
 mod network_function;
 mod network_function_group;
 mod network_function_health_check;
-mod port_group;
+pub(crate) mod port_group;
 mod qos;
 mod sample;
 mod sample_collector;

@@ -20,15 +20,28 @@ use crate::Table;
 
 /// Returns the row, and lets later calls with an equal row share it. For the writer of a row.
 pub fn offer<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
-    let row = adopt(row);
-    offered().insert(row.uuid(), Arc::<T>::downgrade(&row));
-    row
+    offer_in(&ROWS, row)
 }
 
 /// Returns the equal row that was offered last, if it is still in use, and otherwise this one. For
 /// the readers of a row.
 pub fn adopt<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
-    let known = offered().rows.get(&row.uuid()).and_then(Weak::upgrade);
+    adopt_in(&ROWS, row)
+}
+
+/// Like [`offer`], for the public view of a row that weft holds in another type.
+pub(crate) fn view<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
+    offer_in(&VIEWS, row)
+}
+
+fn offer_in<T: Table + Send + Sync + 'static>(offered: &Mutex<Offered>, row: T) -> Arc<T> {
+    let row = adopt_in(offered, row);
+    lock(offered).insert(row.uuid(), Arc::<T>::downgrade(&row));
+    row
+}
+
+fn adopt_in<T: Table + Send + Sync + 'static>(offered: &Mutex<Offered>, row: T) -> Arc<T> {
+    let known = lock(offered).rows.get(&row.uuid()).and_then(Weak::upgrade);
     let known = known.and_then(|known| known.downcast::<T>().ok());
     let equal = known.filter(|known| **known == row);
     equal.unwrap_or_else(|| Arc::new(row))
@@ -52,10 +65,13 @@ impl Offered {
     }
 }
 
-fn offered() -> MutexGuard<'static, Offered> {
-    static OFFERED: LazyLock<Mutex<Offered>> = LazyLock::new(Mutex::default);
-    OFFERED.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(offered: &Mutex<Offered>) -> MutexGuard<'_, Offered> {
+    offered.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+static ROWS: LazyLock<Mutex<Offered>> = LazyLock::new(Mutex::default);
+/// Apart from the rows, because a view has the UUID of its row.
+static VIEWS: LazyLock<Mutex<Offered>> = LazyLock::new(Mutex::default);
 
 #[cfg(test)]
 mod tests {

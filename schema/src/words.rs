@@ -13,7 +13,14 @@ pub(crate) fn text(text: &str) -> Arc<str> {
 }
 
 /// Words in the rows of pods and policies.
-const COMMON: [&str; 15] = [
+const COMMON: [&str; 22] = [
+    "",
+    "allow-related",
+    "apply-after-lb",
+    "drop",
+    "from-lport",
+    "to-lport",
+    "true",
     keys::ADDRESSES,
     keys::GATEWAYS,
     keys::IDENTITY,

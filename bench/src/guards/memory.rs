@@ -42,10 +42,10 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [2_100, 125]),
-        ("rows", [920, 40]),
+        ("northd", [1_960, 116]),
+        ("rows", [790, 38]),
         ("observer", [1_240, 12]),
-        ("compiler", [8_400, 280]),
+        ("compiler", [8_200, 272]),
         ("ledgers", [200, 1]),
     ];
     // Twice the size, so that hash tables are equally full.

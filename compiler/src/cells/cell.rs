@@ -51,7 +51,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
-use weft_schema::internal::PortRow;
+use weft_schema::internal::{PortRow, held};
 use weft_schema::nb::{self, support::Setting};
 
 use crate::edge::gateway_port::model as gateway_port;
@@ -140,9 +140,9 @@ macro_rules! table {
     /// A set of addresses.
     input AddressSetRow(set: Uuid) -> Arc<nb::AddressSet>;
     /// An ACL.
-    input AclRow(acl: Uuid) -> Arc<nb::Acl>;
+    input AclRow(acl: Uuid) -> Arc<held::Acl>;
     /// A group of switch ports.
-    input PortGroupRow(group: Uuid) -> Arc<nb::PortGroup>;
+    input PortGroupRow(group: Uuid) -> Arc<held::PortGroup>;
     /// A meter, which limits the rate at which ACLs log packets.
     input MeterRow(meter: Uuid) -> Arc<nb::Meter>;
     /// The rate of a meter.

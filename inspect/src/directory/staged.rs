@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_schema::internal::staged::enforced;
+use weft_schema::internal::{AclRow, GroupRow};
 use weft_schema::internal::{PortRow, RowUpdate};
 use weft_schema::service::host_port;
 use weft_schema::{keys, nb};
@@ -18,7 +19,7 @@ use super::{Directory, Rows, policy_of, replace};
 #[derive(Debug, Default)]
 pub(crate) struct Staged {
     /// As they would be if they were enforced.
-    acls: Rows<nb::Acl>,
+    acls: Rows<AclRow>,
     /// Their number in each namespace. That of cluster-wide policies is empty.
     namespaces: BTreeMap<String, usize>,
 }
@@ -28,13 +29,13 @@ impl Staged {
     pub(super) fn apply(
         &mut self,
         uuid: Uuid,
-        row: Option<&nb::Acl>,
-    ) -> Option<(Arc<nb::Acl>, &'static str)> {
-        let namespace = |it: &nb::Acl| {
+        row: Option<&AclRow>,
+    ) -> Option<(Arc<AclRow>, &'static str)> {
+        let namespace = |it: &AclRow| {
             it.external_ids
                 .get(keys::NAMESPACE)
-                .cloned()
                 .unwrap_or_default()
+                .to_owned()
         };
         if let Some(old) = self.acls.get(&uuid).map(|it| namespace(it))
             && let Some(number @ 2..) = self.namespaces.remove(&old)
@@ -164,8 +165,8 @@ impl Directory {
     /// Returns the ACLs of the policies that select some ports, and all groups that these name.
     fn policies_of(&self, ports: &BTreeSet<Uuid>) -> Vec<RowUpdate> {
         let (mut rows, mut named, mut others) = (Vec::new(), BTreeSet::new(), Vec::new());
-        let reduced = |group: &nb::PortGroup, ports, acls| {
-            let row = nb::PortGroup {
+        let reduced = |group: &GroupRow, ports, acls| {
+            let row = GroupRow {
                 uuid: group.uuid,
                 name: group.name.clone(),
                 external_ids: group.external_ids.clone(),

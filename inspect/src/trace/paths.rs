@@ -16,8 +16,8 @@ use weft_compiler::internal::{
 use weft_compiler::pipeline::DatapathKind;
 use weft_compiler::tap::SynProbe;
 use weft_expr::{Action, Backend, NatSide, Packet, Pipeline, Replacement, Symbol};
+use weft_schema::internal::held::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy, Nat};
 use weft_schema::internal::{PASSTHRU, SOURCE_RANGES};
-use weft_schema::nb::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy, Nat};
 use weft_schema::{Table as _, keys, tier};
 
 use super::Sending;

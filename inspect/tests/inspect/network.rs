@@ -183,7 +183,9 @@ impl Network {
             ]),
             ..Acl::default()
         };
-        weft_schema::internal::staged::stage(&mut row);
+        let mut held = weft_schema::internal::AclRow::of(&row);
+        weft_schema::internal::staged::stage(&mut held);
+        row = held.view();
         let group = PortGroup {
             uuid: id("group"),
             name: "db".into(),

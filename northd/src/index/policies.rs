@@ -239,14 +239,14 @@ impl Policies {
 
     /// Records the named ports of a new or changed pod.
     pub(crate) fn observe_pod(&mut self, id: &PodId, pod: &Pod) {
-        if self.groups.set_ports(id, NamedPort::of(pod)) {
+        if self.groups.set_ports(id, &NamedPort::of(pod)) {
             self.changed_pods.insert(id.clone());
         }
     }
 
     /// Forgets the named ports of a deleted pod.
     pub(crate) fn forget_pod(&mut self, id: &PodId) {
-        self.groups.set_ports(id, Vec::new());
+        self.groups.set_ports(id, &[]);
     }
 
     /// Marks all policies dirty that have nodes as peers, because their ACLs list node addresses.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
-use weft_schema::internal::{PortRow, held};
+use weft_schema::internal::{PortRow, RowUpdate, Text, TextMap, held};
 use weft_schema::nb::{
     Acl, DhcpOptions, HaChassis, HaChassisGroup, LoadBalancer, LoadBalancerGroup, LogicalRouter,
     LogicalRouterPolicy, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch,
@@ -59,6 +59,14 @@ macro_rules! rows {
                     $( Self::$table(row) => row.to_row(), )*
                 };
                 RowChange { table: self.table().into(), uuid: self.uuid(), row: Some(Arc::new(row)) }
+            }
+
+            /// Returns what the compiler gets if the row is written, or else deleted.
+            #[must_use]
+            pub fn into_update(self, is_written: bool) -> RowUpdate {
+                match self {
+                    $( Self::$table(row) => RowUpdate::$table(row.uuid, is_written.then_some(row)), )*
+                }
             }
 
             /// UUID of the row.
@@ -176,14 +184,14 @@ impl Row {
     pub(crate) fn external_id(&self, key: &str) -> Option<&str> {
         let ids = match self {
             Self::LogicalSwitchPort(row) => return row.external_ids.get(key),
+            Self::PortGroup(row) => return row.external_ids.get(key),
+            Self::Acl(row) => return row.external_ids.get(key),
             Self::LoadBalancerGroup(_) => return None,
             Self::LogicalSwitch(row) => &row.external_ids,
             Self::LogicalRouter(row) => &row.external_ids,
             Self::LogicalRouterPort(row) => &row.external_ids,
             Self::LogicalRouterStaticRoute(row) => &row.external_ids,
             Self::LoadBalancer(row) => &row.external_ids,
-            Self::PortGroup(row) => &row.external_ids,
-            Self::Acl(row) => &row.external_ids,
             Self::HaChassisGroup(row) => &row.external_ids,
             Self::HaChassis(row) => &row.external_ids,
             Self::LogicalRouterPolicy(row) => &row.external_ids,
@@ -203,6 +211,12 @@ pub(crate) fn owned<'a>(
     let mut owned = BTreeMap::new();
     owned.extend(ids.map(|(key, value)| (key.to_owned(), value.to_owned())));
     owned
+}
+
+/// Like [`owned`], for a row that shares its texts with the database.
+pub(crate) fn owned_texts<'a>(ids: impl IntoIterator<Item = (&'a str, Arc<str>)>) -> TextMap {
+    let owner = (keys::OWNER, Text::word(keys::OWNER_NORTHD).shared());
+    ids.into_iter().chain([owner]).collect()
 }
 
 /// UUID of a switch's port to its router. It follows from a name that ends with an underscore,

@@ -21,6 +21,7 @@ use weft_schema::keys;
 
 use super::cluster::Cluster;
 use super::objects::id::{NetworkId, PodId, PortId};
+use super::objects::interner::Interner;
 use super::row::{Delta, Row, switch_side_id};
 use super::services::{GroupId, ServiceRows};
 use super::workloads::machines::rows::dhcp_id;
@@ -32,6 +33,8 @@ pub(crate) struct Rows {
     rows: BTreeMap<Uuid, Row>,
     /// The rows as the public API shows them. It is kept from its first use on.
     view: OnceLock<BTreeMap<Uuid, NbRow>>,
+    /// The values that the rows of many ports have.
+    texts: Interner<str>,
 }
 
 /// Parts of the network that may need other rows.
@@ -122,7 +125,7 @@ impl Rows {
                     .routers
                     .extend(spec.map(|it| Arc::clone(&it.router)));
             }
-            let (row, dhcp) = pod::port(&port, cluster, dns).unzip();
+            let (row, dhcp) = pod::port(&port, cluster, dns, &mut self.texts).unzip();
             if port.interface.name.is_none() && touched.machines.contains(&port.interface.pod) {
                 new.insert(dhcp_id(&port), dhcp.flatten());
             }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::internal::text::{Text, TextMap};
 use crate::table::table;
+use crate::text::{Text, TextMap};
 
 /// Key of `HA_Chassis_Group.external_ids`: milliseconds between two packets of a watch.
 pub const WATCH_INTERVAL: &str = "weft-watch-interval";

@@ -9,13 +9,15 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::RowChange;
 
-use super::text::Text;
 use crate::nb::{self, support};
+use crate::text::Text;
 use crate::{ColumnError, Table, shared, table::Fields as _};
 
 /// The type in which weft holds the rows of each table, under the name of the public type.
 pub mod held {
-    pub use crate::internal::port_row::PortRow as LogicalSwitchPort;
+    pub use crate::nb::acl::AclRow as Acl;
+    pub use crate::nb::logical_switch_port::PortRow as LogicalSwitchPort;
+    pub use crate::nb::port_group::GroupRow as PortGroup;
     pub use crate::nb::*;
 }
 

@@ -1,6 +1,6 @@
 //! The parents of a virtual port: the ports between which its address moves.
 
-use super::port_row::PortRow;
+use crate::nb::logical_switch_port::PortRow;
 
 /// Option of a virtual port: the ports that may have its address.
 pub const VIRTUAL_PARENTS: &str = "virtual-parents";

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::table::table;
+use crate::held::held_table;
 
-table! {
+held_table! {
     /// One access control rule.
-    "OVN_Northbound", "ACL" as Acl;
+    "OVN_Northbound", "ACL" as Acl, AclRow;
 
     /// Name for logs.
     name: Option<String>, max_length(63);

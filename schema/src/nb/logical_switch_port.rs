@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::table::table;
+use crate::held::held_table;
 
-table! {
+held_table! {
     /// A port of a logical switch.
-    "OVN_Northbound", "Logical_Switch_Port" as LogicalSwitchPort: index(&["name"]);
+    "OVN_Northbound", "Logical_Switch_Port" as LogicalSwitchPort, PortRow: index(&["name"]);
 
     /// Name, unique in the database.
     name: String;

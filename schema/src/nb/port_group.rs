@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::table::table;
+use crate::held::held_table;
 
-table! {
+held_table! {
     /// A named set of logical switch ports.
-    "OVN_Northbound", "Port_Group" as PortGroup: root(), index(&["name"]);
+    "OVN_Northbound", "Port_Group" as PortGroup, GroupRow: root(), index(&["name"]);
 
     /// Name, unique.
     name: String;

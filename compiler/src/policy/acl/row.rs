@@ -34,8 +34,9 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Operand, PortOperand, PortSymbol, Relation, Symbol, parse_match};
+use weft_schema::internal::AclRow;
 use weft_schema::internal::staged::is_staged;
-use weft_schema::{keys, nb};
+use weft_schema::keys;
 
 use crate::cells::cell::{self, Contribution, Reader};
 use crate::diagnostic::Diagnostic;
@@ -114,7 +115,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
     });
     let tier = Tier::of_row(row.tier);
     let mut read = Acl {
-        name: row.name.clone().unwrap_or_default(),
+        name: row.name.as_deref().unwrap_or_default().to_owned(),
         owners,
         tier,
         is_of_policy: tier != Tier::FIRST && row.external_ids.contains_key(keys::POLICY),
@@ -182,7 +183,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
 
 /// Reports an ACL that names the switch port of a router. Routed packets may bypass that port, so
 /// the ACL would miss them.
-fn report_router_ports(reader: &mut Reader<'_>, row: &nb::Acl, terms: &[Term]) {
+fn report_router_ports(reader: &mut Reader<'_>, row: &AclRow, terms: &[Term]) {
     let own = terms
         .iter()
         .flat_map(|term| &term.ports)
@@ -205,7 +206,7 @@ fn report_router_ports(reader: &mut Reader<'_>, row: &nb::Acl, terms: &[Term]) {
 /// Returns true for an ACL of a Kubernetes policy that selects no pod on any node. It needs no
 /// flows, so it is not even parsed. ACLs that users wrote are always parsed, so that their errors
 /// are reported.
-fn is_dormant(reader: &mut Reader<'_>, row: &nb::Acl, owners: &[PortSet]) -> bool {
+fn is_dormant(reader: &mut Reader<'_>, row: &AclRow, owners: &[PortSet]) -> bool {
     let [PortSet::Group(group)] = owners else {
         return false;
     };
@@ -436,7 +437,7 @@ fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Branch
     }
 }
 
-fn diagnostic(row: &nb::Acl, message: String) -> Diagnostic {
+fn diagnostic(row: &AclRow, message: String) -> Diagnostic {
     let name = row.name.as_deref().unwrap_or_default();
     Diagnostic::of(row, name, "match", message)
 }

@@ -9,22 +9,23 @@
 //! [`Groups::fill`] computes the members of a new group once. After that, [`Groups::update`] adds
 //! or removes one pod at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::nb::PortGroup;
+use weft_schema::internal::GroupRow;
 use weft_schema::{RowId, keys};
 
 use super::spec::Peer;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{InterfaceId, PodId, PortId, TENANT_INTERFACE};
+use crate::index::objects::interner::Interner;
 use crate::index::objects::object::Pod;
 use crate::index::objects::protocol::Protocol;
-use crate::index::row::{Row, owned};
+use crate::index::row::{Row, owned_texts};
 use crate::index::settings::joined;
 use crate::index::topology::migration;
 use crate::index::workloads::labels::{Labels, SelectorId};
@@ -91,7 +92,7 @@ impl fmt::Display for Blocks {
 
 /// A named container port of one pod, such as `http`. It can have several numbers, because several
 /// containers of the pod may use the same name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct NamedPort {
     pub(super) name: Arc<str>,
     pub(super) protocol: Protocol,
@@ -132,7 +133,8 @@ impl fmt::Display for NamedPort {
 pub(super) struct Groups {
     entries: BTreeMap<GroupKey, Group>,
     /// The named ports of each pod that has any.
-    ports: BTreeMap<PodId, Vec<NamedPort>>,
+    ports: HashMap<PodId, Arc<[NamedPort]>>,
+    lists: Interner<[NamedPort]>,
     /// New groups, for which [`Groups::fill`] has not computed the members yet.
     unfilled: BTreeSet<GroupKey>,
     changed: BTreeSet<GroupKey>,
@@ -156,17 +158,17 @@ impl Groups {
     }
 
     /// Replaces the named ports of a pod. Returns whether they have changed.
-    pub(super) fn set_ports(&mut self, pod: &PodId, ports: Vec<NamedPort>) -> bool {
+    pub(super) fn set_ports(&mut self, pod: &PodId, ports: &[NamedPort]) -> bool {
         let before = match ports.is_empty() {
             true => self.ports.remove(pod),
-            false => self.ports.insert(pod.clone(), ports.clone()),
+            false => self.ports.insert(pod.clone(), self.lists.share(ports)),
         };
-        before.unwrap_or_default() != ports
+        before.as_deref().unwrap_or_default() != ports
     }
 
     /// Returns the named ports of a pod. They are empty for an unknown pod.
     pub(super) fn ports_of(&self, pod: &PodId) -> &[NamedPort] {
-        self.ports.get(pod).map_or(&[], Vec::as_slice)
+        self.ports.get(pod).map_or(&[], Arc::as_ref)
     }
 
     /// Changes the groups that one policy uses from `before` to `now`. Both map each group to the
@@ -263,16 +265,16 @@ impl Groups {
             };
             let uuid = id_of(&key, labels);
             group.uuid = Some(uuid);
-            let mut external_ids = owned([
-                (keys::SELECTOR, labels.text(key.selector)),
-                (keys::ROUTER, &*key.router),
+            let mut external_ids = owned_texts([
+                (keys::SELECTOR, labels.text(key.selector).into()),
+                (keys::ROUTER, Arc::clone(&key.router)),
             ]);
             if let Some(conditions) = key.conditions() {
-                external_ids.insert(keys::PORT.to_owned(), conditions);
+                external_ids.insert(keys::PORT, conditions);
             }
-            let row = PortGroup {
+            let row = GroupRow {
                 uuid,
-                name: name(uuid),
+                name: name(uuid).into(),
                 ports: group.members.iter().copied().collect(),
                 acls: group.acls.iter().copied().collect(),
                 external_ids,
@@ -284,8 +286,8 @@ impl Groups {
 }
 
 /// Returns whether a pod has the named port that `key` requires. True if it requires none.
-fn has_port(ports: &BTreeMap<PodId, Vec<NamedPort>>, pod: &PodId, key: &GroupKey) -> bool {
-    let known = ports.get(pod).map_or(&[][..], Vec::as_slice);
+fn has_port(ports: &HashMap<PodId, Arc<[NamedPort]>>, pod: &PodId, key: &GroupKey) -> bool {
+    let known = ports.get(pod).map_or(&[][..], Arc::as_ref);
     key.port.as_ref().is_none_or(|port| known.contains(port))
 }
 
@@ -304,7 +306,7 @@ fn id_of(key: &GroupKey, labels: &Labels) -> Uuid {
     let selector = labels.text(key.selector);
     let port = key.conditions();
     let port = port.map_or_else(String::new, |port| format!(" {port}"));
-    RowId::<PortGroup>::derived(&format!("{} {selector}{port}", key.router)).uuid()
+    RowId::<GroupRow>::derived(&format!("{} {selector}{port}", key.router)).uuid()
 }
 
 /// Returns the ports that represent `pod` in a group. The first is its port on the group's router.

@@ -36,8 +36,9 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use weft_expr::{Constant, Expr, Operand, PortSymbol, Predicate, Relation, Symbol};
 use weft_schema::internal::domain_name::{self, Pattern};
+use weft_schema::internal::{AclRow, Text, TextMap};
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
-use weft_schema::{RowId, keys, nb};
+use weft_schema::{RowId, keys};
 
 use super::groups::{Blocks, GroupKey, NamedPort, name_of};
 use super::named_ports::NamedPorts;
@@ -46,7 +47,7 @@ use super::{Entry, Selectors};
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{PolicyId, PolicyKind};
 use crate::index::objects::protocol::Protocol;
-use crate::index::row::owned;
+use crate::index::row::owned_texts;
 use crate::index::settings::joined;
 use crate::index::workloads::labels::{PodSelector, SelectorId};
 
@@ -56,7 +57,7 @@ pub(super) struct Acl {
     pub(super) applies_to: GroupKey,
     /// The groups that the match refers to as address sets.
     pub(super) peer_groups: Vec<GroupKey>,
-    pub(super) row: nb::Acl,
+    pub(super) row: AclRow,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -206,12 +207,11 @@ impl Drafting<'_, '_> {
         let Some(Acl { row, .. }) = self.acls.last_mut() else {
             return;
         };
-        row.uuid = RowId::<nb::Acl>::derived(&format!("{} {pattern}", row.uuid)).uuid();
+        row.uuid = RowId::<AclRow>::derived(&format!("{} {pattern}", row.uuid)).uuid();
         row.label = pattern.label().into();
-        row.external_ids.extend([
-            (domain_name::NAME.to_owned(), pattern.to_string()),
-            (domain_name::SERVERS.to_owned(), joined(self.dns, " ")),
-        ]);
+        let ids = &mut row.external_ids;
+        ids.insert(domain_name::NAME, pattern.to_string());
+        ids.insert(domain_name::SERVERS, joined(self.dns, " "));
     }
 
     /// Adds the ACLs for one named port of a rule. The name is resolved in the receiving pod: the
@@ -405,26 +405,26 @@ impl Drafting<'_, '_> {
             PolicyKind::Admin => format!("anp:{name}"),
             PolicyKind::Baseline => format!("banp:{name}"),
         };
-        let mut external_ids = owned([(keys::POLICY, &*[kind.name(), name].join("/"))]);
+        let mut ids = vec![(keys::POLICY, [kind.name(), name].join("/").into())];
         if kind == PolicyKind::Network {
-            external_ids.insert(keys::NAMESPACE.to_owned(), namespace.to_string());
+            ids.push((keys::NAMESPACE, Arc::clone(namespace)));
         }
         let rule = [":", way, number].concat();
         let options = match self.direction {
-            Direction::Ingress => BTreeMap::new(),
-            Direction::Egress => [("apply-after-lb".to_owned(), "true".to_owned())].into(),
+            Direction::Ingress => TextMap::default(),
+            Direction::Egress => TextMap::from_iter([("apply-after-lb", "true")]),
         };
-        let row = nb::Acl {
-            uuid: RowId::<nb::Acl>::derived(&[&policy, &rule, " ", self.router].concat()).uuid(),
-            name: Some(shortened(&policy, &rule)),
+        let row = AclRow {
+            uuid: RowId::<AclRow>::derived(&[&policy, &rule, " ", self.router].concat()).uuid(),
+            name: Some(shortened(&policy, &rule).into()),
             priority: verdict.priority,
-            direction: direction.to_owned(),
-            match_expression: (port.in_group(group) & matches).to_string(),
-            action: verdict.action.name().to_owned(),
+            direction: Text::word(direction),
+            match_expression: (port.in_group(group) & matches).to_string().into(),
+            action: Text::word(verdict.action.name()),
             tier: verdict.tier.into(),
             options,
-            external_ids,
-            ..nb::Acl::default()
+            external_ids: owned_texts(ids),
+            ..AclRow::default()
         };
         self.acls.push(Acl {
             applies_to,

@@ -6,7 +6,7 @@
 //! are the *shown* addresses, which Kubernetes has in the pod's status (`tenant.rs`).
 
 use std::net::IpAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use weft_schema::internal::PortRow;
@@ -17,7 +17,8 @@ use weft_schema::keys;
 use super::tenant;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
-use crate::index::row::{Row, router_mac};
+use crate::index::objects::interner::Interner;
+use crate::index::row::{Row, owned_texts, router_mac};
 use crate::index::settings::joined;
 use crate::index::workloads::identity::Digest;
 use crate::index::workloads::machines;
@@ -27,6 +28,7 @@ pub(super) fn port(
     port: &PortId,
     cluster: &Cluster<'_>,
     dns: &[IpAddr],
+    texts: &mut Interner<str>,
 ) -> Option<(Row, Option<Row>)> {
     let assignment = cluster.addresses.assignment(port)?;
     let request = &assignment.request;
@@ -43,12 +45,14 @@ pub(super) fn port(
         _ => port.interface.to_string().into(),
     };
     let mut external_ids = vec![
-        (keys::OWNER, Arc::clone(&OWNER)),
-        (keys::NAMESPACE, port.network.to_string().into()),
+        (keys::NAMESPACE, texts.share(&port.network.to_string())),
         (keys::POD, name),
         (keys::UID, Arc::clone(&request.uid)),
         (keys::ADDRESSES, assignment.prefixed.join(" ").into()),
-        (keys::GATEWAYS, joined(&assignment.gateways, " ").into()),
+        (
+            keys::GATEWAYS,
+            texts.share(&joined(&assignment.gateways, " ")),
+        ),
     ];
     // The identity is a hash of the labels that the pod had when it got its address. It never
     // changes, so the row is marked if the labels differ now.
@@ -57,7 +61,7 @@ pub(super) fn port(
         if labels.is_none_or(|it| Digest::of(it).identity(&port.network) != *identity) {
             external_ids.push((keys::RELABELLED, "true".into()));
         }
-        external_ids.push((keys::IDENTITY, identity.as_str().into()));
+        external_ids.push((keys::IDENTITY, texts.share(identity)));
     }
     let interface = cluster.pods.interface(port);
     let workload = interface.and_then(|it| it.spec.workload.clone());
@@ -75,7 +79,7 @@ pub(super) fn port(
         options: options.into_iter().collect(),
         addresses: addresses.clone(),
         port_security: addresses,
-        external_ids: external_ids.into_iter().collect(),
+        external_ids: owned_texts(external_ids),
         ..PortRow::default()
     };
     let mut dhcp = None;
@@ -120,5 +124,3 @@ fn peers(host: &[IpAddr], dns: &[IpAddr]) -> [(&'static str, Arc<str>); 2] {
         (keys::ASKERS, list(host)),
     ]
 }
-
-static OWNER: LazyLock<Arc<str>> = LazyLock::new(|| keys::OWNER_NORTHD.into());

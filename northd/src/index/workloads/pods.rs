@@ -29,6 +29,7 @@ use crate::index::config::Records;
 use crate::index::ipam::record::{Allocation, Note};
 use crate::index::objects::annotations::{self, ALLOCATION, NETWORKS};
 use crate::index::objects::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
+use crate::index::objects::interner::Interner;
 use crate::index::objects::object::Pod;
 use crate::index::problems::{Problems, Subject};
 use crate::index::settings::Settings;
@@ -49,6 +50,7 @@ pub(crate) struct Pods {
     /// Pods that arrived before their namespace. Until it arrives, northd does not know whether
     /// they are a tenant's.
     postponed: BTreeMap<PodId, Pod>,
+    workloads: Interner<str>,
     changes: PodChanges,
 }
 
@@ -77,6 +79,7 @@ impl Pods {
             selections: BTreeMap::new(),
             tenants: BTreeSet::new(),
             postponed: BTreeMap::new(),
+            workloads: Interner::default(),
             changes: PodChanges::default(),
         }
     }
@@ -84,7 +87,7 @@ impl Pods {
     /// Adds or replaces a pod. Returns the ports that it does not need any more.
     pub(crate) fn apply(&mut self, pod: &Pod, problems: &mut Problems) -> Vec<PortId> {
         let id = pod.id();
-        let spec = InterfaceSpec::of(pod);
+        let spec = InterfaceSpec::of(pod, &mut self.workloads);
         let asked = pod.annotations.get(NETWORKS).filter(|_| spec.is_some());
         let selected = asked.map_or_else(|| Ok(Selected::default()), |it| secondary::read(it, &id));
         let is_refused = selected.is_err();
@@ -349,7 +352,7 @@ impl Pods {
         &mut self,
         port: PortId,
         spec: InterfaceSpec,
-        request: Result<Arc<Request>, crate::Diagnostic>,
+        request: Result<Arc<Request>, Box<crate::Diagnostic>>,
         stored: Option<&str>,
     ) {
         let read = || Allocation::parse(stored?, spec.uid.as_deref()?, &self.settings.router);

@@ -22,7 +22,6 @@ use std::sync::Arc;
 use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::{Action, Symbol};
-use weft_schema::keys;
 
 use super::{sample, scope, to};
 use crate::cells::cell::{self, Reader};
@@ -98,7 +97,7 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
         return;
     };
     let row = reader.read(cell::AclRow(uuid)).filter(|row| {
-        keys::is_true(&row.options, "log-related")
+        row.options.is_true("log-related")
             && matches!(row.action.as_str(), "allow" | "allow-related")
     });
     let Some(label @ 1..) = row.and_then(|row| u32::try_from(row.label).ok()) else {

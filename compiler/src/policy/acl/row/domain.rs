@@ -6,8 +6,8 @@
 //! that clause as alternatives, which lets new connections pass.
 
 use weft_expr::{Expr, Field, Masked, Symbol};
+use weft_schema::internal::AclRow;
 use weft_schema::internal::domain_name::{NAME, Pattern, SERVERS};
-use weft_schema::nb;
 
 use super::terms::NewTerm;
 use super::verdict::Side;
@@ -16,7 +16,7 @@ use crate::policy::acl::model::{Alternative, Conditions, Domain};
 
 /// Returns the domain name of an ACL, and its match without the comparison of the label. `None` if
 /// the row has another form. It is then an ordinary ACL.
-pub(super) fn split(row: &nb::Acl, side: Side, matches: &Expr) -> Option<(Domain, Expr)> {
+pub(super) fn split(row: &AclRow, side: Side, matches: &Expr) -> Option<(Domain, Expr)> {
     let pattern = Pattern::parse(row.external_ids.get(NAME)?)?;
     let Expr::And(members) = matches else {
         return None;

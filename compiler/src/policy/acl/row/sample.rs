@@ -6,14 +6,14 @@
 //! Must not: change the verdict of an ACL whose samples cannot be sent.
 
 use openflow_rs::internal::Sample;
-use weft_schema::nb;
+use weft_schema::internal::AclRow;
 
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::policy::acl::model::Sampling;
 
 /// Returns how the new connections of an ACL are sampled. `None` if they are not.
-pub(super) fn read(reader: &mut Reader<'_>, acl: &nb::Acl) -> Option<Sampling> {
+pub(super) fn read(reader: &mut Reader<'_>, acl: &AclRow) -> Option<Sampling> {
     let sample = reader.read(cell::SampleRow(acl.sample_new?)).cloned()?;
     let apps = reader.members(cell::SamplingApps).into_iter();
     let mut apps = apps.filter_map(|uuid| reader.read(cell::SamplingAppRow(uuid)).cloned());

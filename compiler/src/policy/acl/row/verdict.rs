@@ -17,7 +17,7 @@
 use std::sync::Arc;
 
 use weft_expr::{Action, Pipeline, PortSymbol, Replacement, Severity, Symbol, Verdict};
-use weft_schema::nb;
+use weft_schema::internal::AclRow;
 
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
 use crate::pipeline::stage::Stage;
@@ -60,7 +60,7 @@ impl Side {
     /// connection tracking, where a match skips tracking and starts the tiers.
     pub(super) fn steps(
         self,
-        row: &nb::Acl,
+        row: &AclRow,
         tier: Tier,
         drops_by_default: bool,
     ) -> Vec<(Step, Vec<Action>)> {
@@ -87,7 +87,7 @@ pub(super) fn priority(priority: i64, denies: bool) -> u16 {
 
 /// Returns the actions for a packet that matches the ACL in `step`. `drops_by_default` is true if
 /// packets that pass the last tier are dropped. Otherwise `pass` in that tier acts like `allow`.
-fn verdict(row: &nb::Acl, side: Side, step: Step, drops_by_default: bool) -> Vec<Action> {
+fn verdict(row: &AclRow, side: Side, step: Step, drops_by_default: bool) -> Vec<Action> {
     let stage = side.stage();
     let denied = Step::Denied.enter(match stage.pipeline() {
         Pipeline::Ingress => Stage::LsInStateful,

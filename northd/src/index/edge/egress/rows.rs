@@ -10,27 +10,28 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::RowId;
+use weft_schema::internal::GroupRow;
 use weft_schema::internal::holder::{EGRESS_IP, HOST_ADDRESSES, TUNNEL_ADDRESSES};
-use weft_schema::nb::{LogicalRouterPolicy, Nat, PortGroup};
+use weft_schema::nb::{LogicalRouterPolicy, Nat};
 
 use crate::index::cluster::Cluster;
-use crate::index::row::{Row, everything, owned};
+use crate::index::row::{Row, everything, owned, owned_texts};
 use crate::index::settings::display_list;
 
 /// Returns the group with the ports of the pods that an object applies to.
 pub(super) fn group(object: &str, ports: &BTreeSet<Uuid>) -> Row {
-    let row = PortGroup {
+    let row = GroupRow {
         uuid: group_id(object),
-        name: group_name(object),
+        name: group_name(object).into(),
         ports: ports.iter().copied().collect(),
         acls: Vec::new(),
-        external_ids: owned([(EGRESS_IP, object)]),
+        external_ids: owned_texts([(EGRESS_IP, object.into())]),
     };
     row.into()
 }
 
 pub(super) fn group_id(object: &str) -> Uuid {
-    RowId::<PortGroup>::derived(&format!("_egress {object}")).uuid()
+    RowId::<GroupRow>::derived(&format!("_egress {object}")).uuid()
 }
 
 /// Returns a policy for each family in which an object has addresses.

@@ -87,7 +87,7 @@ fn rows(index: &Index) -> Vec<String> {
             Row::PortGroup(it) => {
                 lines.push(format!(
                     "{}: {}",
-                    it.external_ids[EGRESS_IP],
+                    it.external_ids.get(EGRESS_IP).unwrap(),
                     names(&it.ports)
                 ));
             }

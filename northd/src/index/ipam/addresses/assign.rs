@@ -100,7 +100,7 @@ impl Addresses {
         if self.held(port).is_some() {
             return self.check_request(port, interface);
         }
-        let asked = || interface.request.clone().map_err(Unassigned::Refused);
+        let asked = || (interface.request.clone()).map_err(|it| Unassigned::Refused(*it));
         let mut request = match self.request_before(port, interface) {
             Some(request) => request,
             None => asked()?,
@@ -214,8 +214,16 @@ impl Addresses {
             None if interface.request.is_ok() => return None,
             None => None,
         };
-        let request = interface.spec.any_address();
-        Some(Arc::new(Request { mac, ..request }))
+        let request = Request {
+            mac,
+            ..interface.spec.any_address()
+        };
+        let equal = interface
+            .request
+            .as_ref()
+            .ok()
+            .filter(|it| ***it == request);
+        Some(equal.map_or_else(|| Arc::new(request), Arc::clone))
     }
 
     /// Reports what a pod asks for and does not have.
@@ -225,7 +233,7 @@ impl Addresses {
         };
         let request = match &interface.request {
             Ok(request) => request,
-            Err(problem) => return Err(Unassigned::Refused(problem.clone())),
+            Err(problem) => return Err(Unassigned::Refused(*problem.clone())),
         };
         let has = self.addresses_of(port);
         let other = request.addresses.iter().find(|it| !has.contains(it));

@@ -11,13 +11,14 @@ use crate::diagnostic::Diagnostic;
 use crate::index::ipam::record::Allocation;
 use crate::index::objects::annotations::{self, ADDRESSES, MAC};
 use crate::index::objects::id::{InterfaceId, TENANT_INTERFACE};
+use crate::index::objects::interner::Interner;
 use crate::index::objects::object::Pod;
 
 /// An interface that needs a port.
 #[derive(Debug)]
 pub(crate) struct Interface {
     pub(crate) spec: InterfaceSpec,
-    pub(crate) request: Result<Arc<Request>, Diagnostic>,
+    pub(crate) request: Result<Arc<Request>, Box<Diagnostic>>,
     /// The assignment in the pod's annotation.
     pub(crate) stored: Option<Allocation>,
 }
@@ -58,7 +59,7 @@ pub(crate) struct Request {
 impl InterfaceSpec {
     /// Reads the first interface of a pod. `None` if the pod has no interfaces: it is on no node
     /// yet, on the host's network, or has ended.
-    pub(super) fn of(pod: &Pod) -> Option<Self> {
+    pub(super) fn of(pod: &Pod, workloads: &mut Interner<str>) -> Option<Self> {
         let node = pod.node.clone()?;
         if pod.is_on_host || pod.has_ended {
             return None;
@@ -71,7 +72,7 @@ impl InterfaceSpec {
             addresses: annotation(ADDRESSES),
             mac: annotation(MAC),
             shown: pod.addresses.first().copied(),
-            workload: pod.workload().map(Arc::from),
+            workload: pod.workload().map(|it| workloads.share(it)),
             stored_for_tenant: annotation(&annotations::allocation_of(TENANT_INTERFACE)),
         })
     }
@@ -99,7 +100,7 @@ impl InterfaceSpec {
         }
     }
 
-    pub(super) fn request(&self, interface: &InterfaceId) -> Result<Arc<Request>, Diagnostic> {
+    pub(super) fn request(&self, interface: &InterfaceId) -> Result<Arc<Request>, Box<Diagnostic>> {
         let refuse =
             |annotation: &str, message| interface.problem(annotations::field(annotation), message);
         let addresses = self.addresses.as_deref().map(annotations::addresses);

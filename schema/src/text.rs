@@ -27,6 +27,12 @@ pub struct TextSet(Set);
 pub struct TextMap(Map);
 
 impl Text {
+    /// Like `from`, but does not copy a word that most rows contain.
+    #[must_use]
+    pub fn word(text: &str) -> Text {
+        Text(crate::words::text(text))
+    }
+
     /// Returns the text.
     #[must_use]
     pub fn as_str(&self) -> &str {
