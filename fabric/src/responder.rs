@@ -9,11 +9,17 @@
 //! Responder ─owns─▶ a task per socket ─TCP─▶ a task per connection, which ends after one answer or a timeout
 //! ```
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::io::{self, IoSlice, IoSliceMut};
+use std::{net::SocketAddr, os::fd::AsRawFd as _, sync::Arc, time::Duration};
 
+use nix::libc::in6_pktinfo;
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
+    sockopt,
+};
 use socket2::{Domain, Protocol as SocketProtocol, Socket, Type};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncReadExt, AsyncWriteExt, Interest},
     net::{TcpListener, TcpStream, UdpSocket},
     task::JoinSet,
     time::timeout,
@@ -98,6 +104,7 @@ fn bind(port: ContainerPort) -> io::Result<Socket> {
     };
     let dual = Socket::new(Domain::IPV6, kind.nonblocking(), Some(protocol)).and_then(|socket| {
         socket.set_only_v6(false)?;
+        setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &(kind == Type::DGRAM))?;
         Ok((
             socket,
             SocketAddr::from((std::net::Ipv6Addr::UNSPECIFIED, port.port)),
@@ -145,18 +152,39 @@ async fn answer_connection(mut stream: TcpStream, name: &str) -> io::Result<()> 
 }
 
 async fn answer_datagrams(socket: UdpSocket, name: Arc<str>) {
-    let mut token = [0; TOKEN_MAX];
     loop {
-        // The error belongs to an earlier answer, to a receiver that no longer exists. The socket
+        // An error belongs to an earlier answer, to a receiver that no longer exists. The socket
         // still works.
-        let Ok((length, sender)) = socket.recv_from(&mut token).await else {
-            continue;
-        };
-        let token = String::from_utf8_lossy(&token[..length]).into_owned();
-        let _ = socket
-            .send_to(answer(&name, token.trim_end()).as_bytes(), sender)
-            .await;
+        let _ = (socket.async_io(Interest::READABLE, || answer_datagram(&socket, &name))).await;
     }
+}
+
+/// Answers from the address that a datagram was sent to, as DNS servers do. A pod may have several.
+fn answer_datagram(socket: &UdpSocket, name: &str) -> io::Result<()> {
+    let (mut token, mut control) = ([0; TOKEN_MAX], nix::cmsg_space!(in6_pktinfo));
+    let (socket, flags) = (socket.as_raw_fd(), MsgFlags::empty());
+    let mut parts = [IoSliceMut::new(&mut token)];
+    let received = recvmsg::<SockaddrStorage>(socket, &mut parts, Some(&mut control), flags)?;
+    let own = received.cmsgs()?.find_map(|it| match it {
+        // The routes choose the interface.
+        ControlMessageOwned::Ipv6PacketInfo(it) => Some(in6_pktinfo {
+            ipi6_ifindex: 0,
+            ..it
+        }),
+        _ => None,
+    });
+    let (length, sender) = (received.bytes, received.address);
+    let answer = answer(name, String::from_utf8_lossy(&token[..length]).trim_end());
+    let send = |source: Option<&in6_pktinfo>| {
+        let (parts, source) = (
+            [IoSlice::new(answer.as_bytes())],
+            source.map(ControlMessage::Ipv6PacketInfo),
+        );
+        sendmsg(socket, &parts, source.as_slice(), flags, sender.as_ref())
+    };
+    // A broadcast or multicast address cannot be the source.
+    let _may_be_lost = send(own.as_ref()).or_else(|_| send(None));
+    Ok(())
 }
 
 const BACKLOG: i32 = 128;
