@@ -146,7 +146,7 @@ macro_rules! held_table {
 
         impl $crate::held::Convert<$held> for $name {
             fn convert(self: ::std::sync::Arc<Self>) -> ::std::sync::Arc<$held> {
-                $held::of(&self).into()
+                $crate::shared::adopt($held::of(&self))
             }
         }
 
