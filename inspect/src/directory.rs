@@ -453,10 +453,7 @@ pub fn policy_of(acl: &AclRow) -> String {
     ) {
         (Some((kind, name)), Some(namespace)) => format!("{kind} {namespace}/{name}"),
         (Some((kind, name)), None) => format!("{kind} {name}"),
-        _ => format!(
-            "ACL {}",
-            (acl.name.as_deref()).map_or_else(|| acl.uuid.to_string(), str::to_owned)
-        ),
+        _ => format!("ACL {}", acl.name_or_uuid()),
     }
 }
 

@@ -415,7 +415,7 @@ impl Network for View<'_> {
         let Some(acl) = self.get(cell::AclRow(owner.uuid)) else {
             return super::rule::describe(self.compiler.engine(), owner).map(Arc::from);
         };
-        let name = (acl.name.as_deref()).map_or_else(|| owner.uuid.to_string(), str::to_owned);
+        let name = acl.name_or_uuid();
         let id = |key: &str| acl.external_ids.get(key);
         let policy = id(keys::POLICY).and_then(|policy| policy.split_once('/'));
         Some(match (policy, id(keys::NAMESPACE)) {

@@ -128,7 +128,7 @@ fn verdict_of(outcome: &Outcome, directory: &Directory) -> Option<(Verdict, Vec<
         let rule = Rule {
             policy: policy_of(acl),
             direction: paths::direction(acl).to_owned(),
-            acl: (acl.name.as_deref()).map_or_else(|| acl.uuid.to_string(), str::to_owned),
+            acl: acl.name_or_uuid(),
         };
         match acl.action.as_str() {
             "drop" | "reject" => return Some((Verdict::Denied, vec![rule])),

@@ -41,3 +41,11 @@ held_table! {
     /// Free for clients.
     external_ids: BTreeMap<String, String>;
 }
+
+impl AclRow {
+    /// Returns its name, or its UUID if it has none.
+    #[must_use]
+    pub fn name_or_uuid(&self) -> String {
+        (self.name.as_deref()).map_or_else(|| self.uuid.to_string(), str::to_owned)
+    }
+}
