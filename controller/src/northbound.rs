@@ -301,10 +301,8 @@ impl Northbound {
             && let Some(known) = self.ports.get_mut(uuid)
         {
             known.up = Some(up);
-            match known.stored_up == known.up {
-                true => self.up_pending.remove(uuid),
-                false => self.up_pending.insert(*uuid),
-            };
+            let stored = known.stored_up;
+            self.store_up(*uuid, stored);
             self.health_checks.touch(port);
             self.virtual_ports.touch(port);
         }
@@ -511,7 +509,7 @@ impl Northbound {
         self.store_up(uuid, row.and_then(|row| row.up));
     }
 
-    /// Records the value of `up` that the database has for a port.
+    /// Records the value of `up` that the database has for a port, and whether it must change.
     fn store_up(&mut self, uuid: Uuid, stored: Option<bool>) {
         let wanted = self.ports.get_mut(&uuid).and_then(|port| {
             port.stored_up = stored;

@@ -248,10 +248,7 @@ impl Rows {
 }
 
 fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut BTreeMap<Uuid, T>) {
-    match row {
-        Some(row) => rows.insert(uuid, row),
-        None => rows.remove(&uuid),
-    };
+    rows.set_or_remove(uuid, row);
 }
 
 /// Returns a new port and its only interface. Both have this name, and UUIDs that follow from it.
