@@ -242,16 +242,11 @@ impl<'a> Model<'a> {
     }
 
     fn subject_at(&self, way: &Way, address: IpAddr) -> Subject {
-        match self.pod_at(way, address) {
+        let pod = self.pod_at(way, address);
+        Subject {
             // A network in a policy may contain only one of the addresses of a tenant's pod.
-            Some((name, pod)) => Subject {
-                addresses: vec![address],
-                ..self.subject(name, pod)
-            },
-            None => Subject {
-                addresses: vec![address],
-                ..Subject::default()
-            },
+            addresses: vec![address],
+            ..pod.map_or_else(Subject::default, |(name, pod)| self.subject(name, pod))
         }
     }
 
