@@ -1,4 +1,4 @@
-//! Short rows as bytes, which take a tenth of the memory of a [`Row`].
+//! Short rows as bytes, in one allocation instead of the many of a [`Row`].
 //!
 //! ```text
 //! row   = (name  SET count atom… | name  MAP count (key atom)…)…
