@@ -98,6 +98,7 @@ pub(super) async fn the_old_connections_of_a_returning_holder_harm_no_packet() -
         for end in ended.into_iter().flatten().flatten() {
             end.set_zero_linger()?;
         }
+        follow_resets(&mut busy).await?;
         // An old entry of n1 has this port for another pod.
         let mut successor = open(&near, 20_003).await?;
         has_no_connections(&lab.fabric.nodes()[0]).await?;
@@ -258,6 +259,7 @@ async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) ->
         server.set_zero_linger()?;
         silent.push(pod);
     }
+    follow_resets(&mut connections).await?;
     for server in underlay(CLIENT) {
         connections.push(open(pods[1], server).await?);
     }
@@ -289,6 +291,14 @@ async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) ->
     all_watches_are_up(lab).await?;
     lab.restart_weft()?;
     is_held_by(lab, client, "n1").await
+}
+
+/// Waits until the RSTs of closed connections have passed the holder, by sending bytes after them.
+///
+/// If a new SYN with the same port overtakes such an RST, that ends the new entry. The repeated SYN
+/// then gets another port, which no later holder can restore.
+async fn follow_resets(others: &mut [[TcpStream; 2]]) -> Result<()> {
+    exchange(others).await.context("after the resets")
 }
 
 /// Waits until a node translates no connection to the port of [`listen`].
