@@ -548,6 +548,9 @@ const EXPECTED: &[&str] = &[
     "failed to flow_get (No such file or directory)",
     "failed to flow_del (No such file or directory)",
     "Failed to acquire udpif_key corresponding to unexpected flow (No such file or directory)",
+    // Userspace only: a packet misses the cache while a revalidator still removes its old entry.
+    // The switch forwards the packet, and caches the flow for a later one.
+    "|WARN|upcall_cb failure: ukey installation fails",
     // A case has stopped a switch or deleted its bridge while a recirculation was in use. Open
     // vSwitch logs this only while it frees the bridge.
     "left allocated when ofproto (br-int) is destructed",
