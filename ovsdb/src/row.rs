@@ -92,6 +92,17 @@ impl Row {
         self.columns.is_empty()
     }
 
+    /// Returns a copy in which the columns of `changes` have their new values.
+    pub(crate) fn updated(&self, changes: &Row) -> Row {
+        let added = changes.iter().filter(|(name, _)| self.find(name).is_err());
+        let mut row = Row::with_capacity(self.len().saturating_add(added.count()));
+        row.columns.extend_from_slice(&self.columns);
+        for (column, datum) in changes {
+            row.set(column.clone(), datum.clone());
+        }
+        row
+    }
+
     /// Keeps only the columns for which `keep` returns true.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&str, &Datum) -> bool) {
         self.columns.retain(|(column, datum)| keep(column, datum));

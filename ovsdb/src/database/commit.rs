@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use crate::database::table::IndexKey;
 use crate::database::transaction::Transaction;
 use crate::database::{Delta, Refusal, RowDelta, RowKey, StoredRow};
 use crate::row::Row;
@@ -266,7 +267,7 @@ impl Transaction<'_> {
     }
 
     fn check_indexes(&self) -> Result<(), Refusal> {
-        let mut taken: HashMap<(usize, usize, Vec<Datum>), Uuid> = HashMap::new();
+        let mut taken: HashMap<(usize, usize, IndexKey), Uuid> = HashMap::new();
         for key in self.before.keys() {
             let table = self.database.table(key.0);
             let Some(stored) = table.rows.get(&key.1) else {
@@ -283,7 +284,7 @@ impl Transaction<'_> {
                     .filter(|holder| !self.before.contains_key(&(key.0, **holder)));
                 let other = holder
                     .copied()
-                    .or_else(|| taken.insert((key.0, at, values.clone()), key.1));
+                    .or_else(|| taken.insert((key.0, at, values), key.1));
                 if let Some(other) = other {
                     return Err(self.duplicate(key.0, columns, key.1, other));
                 }

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::database::RowKey;
 use crate::operation::{Condition, Function};
 use crate::row::Row;
-use crate::schema::{BaseType, RefType, TableSchema};
+use crate::schema::{BaseType, Misfit, RefType, TableSchema};
 use crate::value::{Atom, Datum};
 
 /// A table.
@@ -21,7 +21,15 @@ pub(crate) struct Table {
     /// map.
     pub(crate) strong: HashMap<Uuid, u32>,
     /// For each index of the schema, in order: the row with these values.
-    pub(crate) indexes: Vec<HashMap<Vec<Datum>, Uuid>>,
+    pub(crate) indexes: Vec<HashMap<IndexKey, Uuid>>,
+}
+
+/// A row's values in the columns of an index.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum IndexKey {
+    /// Most indexes have one column, and their keys need no allocation.
+    One(Datum),
+    Many(Box<[Datum]>),
 }
 
 /// The parts of a table that never change. Changed rows share them, and so can be written without
@@ -33,6 +41,10 @@ pub(crate) struct Layout {
     /// The columns that hold references.
     pub(crate) references: Vec<ReferenceColumn>,
     pub(crate) defaults: Defaults,
+    /// The columns whose default violates their constraints, each with the violation.
+    required: Vec<(Arc<str>, Misfit)>,
+    /// The defaults that a stored row must hold, for example those of mandatory references.
+    stored_defaults: Vec<(Arc<str>, Datum)>,
 }
 
 impl Deref for Table {
@@ -78,8 +90,17 @@ impl Table {
                 key: target(&schema.kind.key),
                 value: schema.kind.value.as_ref().and_then(target),
             });
+        let kinds = schema.columns.iter().map(|(name, it)| (name, &it.kind));
+        let required = kinds.clone().filter_map(|(name, kind)| {
+            Some((name.clone(), kind.check(&kind.default_datum()).err()?))
+        });
+        let stored = kinds.filter(|(_, kind)| !kind.is_default(&kind.default_datum()));
         let layout = Layout {
             name,
+            required: required.collect(),
+            stored_defaults: stored
+                .map(|(name, kind)| (name.clone(), kind.default_datum()))
+                .collect(),
             references: references
                 .filter(|column| column.key.is_some() || column.value.is_some())
                 .collect(),
@@ -108,7 +129,7 @@ impl Table {
             .iter()
             .zip(&self.indexes)
             .find_map(|(columns, index)| {
-                let key = columns.iter().map(fixed).collect::<Option<Vec<Datum>>>()?;
+                let key = columns.iter().map(fixed).collect::<Option<IndexKey>>()?;
                 Some(index.get(&key).copied())
             })
     }
@@ -130,20 +151,36 @@ impl Layout {
     /// Adds the defaults that a stored row must hold to a new row, for example those of mandatory
     /// references.
     pub(crate) fn complete(&self, row: &mut Row) {
-        for (column, default) in self.defaults.iter() {
-            let kind = self.schema.column(column).map(|schema| &schema.kind);
-            if row.get(column).is_none() && kind.is_some_and(|kind| !kind.is_default(default)) {
+        for (column, default) in &self.stored_defaults {
+            if row.get(column).is_none() {
                 row.set(column.clone(), default.clone());
             }
         }
     }
 
+    /// Returns the first column that a row leaves out although its default violates its
+    /// constraints.
+    pub(crate) fn missing(&self, row: &Row) -> Option<&(Arc<str>, Misfit)> {
+        let mut required = self.required.iter();
+        required.find(|(column, _)| row.get(column).is_none())
+    }
+
     /// A row's values in the columns of an index.
-    pub(crate) fn index_key(&self, index: &[Arc<str>], row: &Row) -> Vec<Datum> {
+    pub(crate) fn index_key(&self, index: &[Arc<str>], row: &Row) -> IndexKey {
         index
             .iter()
             .map(|column| self.value(row, column).clone())
             .collect()
+    }
+}
+
+impl FromIterator<Datum> for IndexKey {
+    fn from_iter<I: IntoIterator<Item = Datum>>(values: I) -> IndexKey {
+        let mut values = values.into_iter().fuse();
+        match [values.next(), values.next()] {
+            [Some(only), None] => IndexKey::One(only),
+            first => IndexKey::Many(first.into_iter().flatten().chain(values).collect()),
+        }
     }
 }
 

@@ -465,7 +465,7 @@ pub(super) fn audit(database: &Database) {
             );
         }
         for (columns, index) in table.schema.indexes.iter().zip(&table.indexes) {
-            let fresh: HashMap<Vec<Datum>, Uuid> = table
+            let fresh: HashMap<_, Uuid> = table
                 .rows
                 .iter()
                 .map(|(uuid, stored)| (table.index_key(columns, &stored.row), *uuid))

@@ -312,15 +312,8 @@ impl<'d> Transaction<'d> {
         self.check_values(table, row)?;
         let mut row = row.clone();
         schema.normalize(&mut row);
-        for (column, column_schema) in &schema.schema.columns {
-            if row.get(column).is_some() {
-                continue;
-            }
-            // The default of a column need not satisfy its constraints. The commit refuses a
-            // default that references no row.
-            let Err(problem) = column_schema.kind.check(schema.value(&row, column)) else {
-                continue;
-            };
+        // The commit refuses a default that references no row.
+        if let Some((column, problem)) = schema.missing(&row) {
             return Err(Refusal::constraint(format!(
                 "Column {column} of table {} is not given and may not have its default: {problem}",
                 schema.name
@@ -353,10 +346,7 @@ impl<'d> Transaction<'d> {
         }
         let values = row.iter().map(|(_, value)| value);
         self.rewrite(table, conditions, values, |schema, old, _| {
-            let mut new = old.clone();
-            for (column, datum) in row {
-                new.set(column.clone(), datum.clone());
-            }
+            let mut new = old.updated(row);
             schema.normalize(&mut new);
             Ok(new)
         })
@@ -574,10 +564,13 @@ impl Output {
 fn project(row: &Row, columns: Option<&[Arc<str>]>) -> Row {
     match columns {
         None => row.clone(),
-        Some(columns) => columns
-            .iter()
-            .filter_map(|column| Some((column.clone(), row.get(column)?.clone())))
-            .collect(),
+        Some(columns) => {
+            let mut projected = Row::with_capacity(columns.len().min(row.len()));
+            for (column, datum) in columns.iter().filter_map(|it| Some((it, row.get(it)?))) {
+                projected.set(column.clone(), datum.clone());
+            }
+            projected
+        }
     }
 }
 

@@ -192,7 +192,12 @@ impl Set {
 
 impl<A: Into<Atom>> FromIterator<A> for Set {
     fn from_iter<I: IntoIterator<Item = A>>(iter: I) -> Set {
-        let mut atoms: Vec<Atom> = iter.into_iter().map(Into::into).collect();
+        let mut rest = iter.into_iter().map(Into::into).fuse();
+        let mut atoms: Vec<Atom> = match [rest.next(), rest.next()] {
+            // Most sets are scalars or optional values, which need no allocation.
+            [Some(only), None] => return Set::one(only),
+            first => first.into_iter().flatten().chain(rest).collect(),
+        };
         atoms.sort_unstable();
         atoms.dedup();
         Set::from_sorted(atoms)
