@@ -157,14 +157,14 @@ pub const TUNNEL_OVERHEAD_IPV6: u16 = 82;
 /// part can contain an underscore.
 #[must_use]
 pub fn pod_port(namespace: &str, pod: &str) -> String {
-    format!("{namespace}_{pod}")
+    [namespace, pod].join("_")
 }
 
 /// Returns the name of the port of a secondary interface, such as `net1`. It may be on another
 /// network than the first one.
 #[must_use]
 pub fn further_pod_port(namespace: &str, pod: &str, interface: &str) -> String {
-    format!("{namespace}_{pod}_{interface}")
+    [namespace, pod, interface].join("_")
 }
 
 /// Returns whether an option is set to `true`. As in OVN, upper and lower case are the same.

@@ -16,12 +16,13 @@
 //! implementation and its schema. [`property`] has functions for properties of the table, and
 //! [`crate::column::rule`] for constraints of columns.
 
-use std::{any::Any, fmt::Debug, sync::Arc};
+use std::{any::Any, fmt::Debug};
 
 use uuid::Uuid;
 use weft_ovsdb::{Condition, Datum, Map, Mutation, Mutator, Operation, Row, Set, TableSchema};
 
 use crate::column::{ColumnError, Shape, Value};
+use crate::words;
 
 /// A typed table.
 pub trait Table: Clone + Debug + Default + PartialEq + Sized {
@@ -55,10 +56,10 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
         let row = self
             .changes_from(&Self::default())
             .into_iter()
-            .map(|change| (change.column, change.new))
+            .map(|change| (words::text(change.column), change.new))
             .collect();
         Operation::Insert {
-            table: Arc::from(Self::NAME),
+            table: words::text(Self::NAME),
             uuid: Some(self.uuid()),
             row,
         }
@@ -74,7 +75,7 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
         let mut mutations = Vec::new();
         for change in self.changes_from(old) {
             match change.shape {
-                Shape::Scalar => row.set(change.column, change.new),
+                Shape::Scalar => row.set(words::text(change.column), change.new),
                 Shape::Set => mutations.extend(set_mutations(&change)),
                 Shape::Map => mutations.extend(map_mutations(&change)),
             }
@@ -82,14 +83,14 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
         let mut operations = Vec::new();
         if !row.is_empty() {
             operations.push(Operation::Update {
-                table: Arc::from(Self::NAME),
+                table: words::text(Self::NAME),
                 conditions: conditions(),
                 row,
             });
         }
         if !mutations.is_empty() {
             operations.push(Operation::Mutate {
-                table: Arc::from(Self::NAME),
+                table: words::text(Self::NAME),
                 conditions: conditions(),
                 mutations,
             });
@@ -101,7 +102,7 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
     /// row of any other table as soon as no row refers to it.
     fn delete(uuid: Uuid) -> Operation {
         Operation::Delete {
-            table: Arc::from(Self::NAME),
+            table: words::text(Self::NAME),
             conditions: vec![Condition::uuid(uuid)],
         }
     }
