@@ -212,23 +212,24 @@ fn base<A: AtomValue>() -> BaseType {
     BaseType::new(A::TYPE)
 }
 
-/// Reads a column of a row. An absent column has the default of its type.
+/// Reads a column of a row. Returns `None` if it is absent, or has the default of its type.
 pub(crate) fn read<V: Value + Default>(
     table: &'static str,
     row_uuid: Uuid,
     column: &'static str,
     row: &Row,
-) -> Result<V, ColumnError> {
+) -> Result<Option<V>, ColumnError> {
     let Some(datum) = row.get(column) else {
-        return Ok(V::default());
+        return Ok(None);
     };
-    V::from_datum(datum).ok_or_else(|| ColumnError {
+    let value = V::from_datum(datum).ok_or_else(|| ColumnError {
         table,
         row: row_uuid,
         column,
         found: datum.to_string(),
         expected: describe(&V::column_type()),
-    })
+    })?;
+    Ok(Some(value).filter(|it| *it != V::default()))
 }
 
 /// Writes a column of a row, unless it holds the default of its type. Rows leave defaults out.

@@ -1,7 +1,7 @@
 //! Rows as weft holds them, for the tables that have a row for each pod or policy.
 //!
 //! A *held* row shares its texts with the database, and so takes a fraction of the memory of the
-//! public type, which is a view of it. One [`held_table!`] defines both.
+//! public type, which is a view of it. One [`held_table!`] lists the columns of both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -106,8 +106,33 @@ macro_rules! without_text {
 without_text!(bool, i64, Uuid, Vec<Uuid>);
 
 /// Like [`table!`](crate::table::table), with the name of the held type after that of the public.
+/// With `@own_struct` before the table, the caller defines the struct of the held type.
 macro_rules! held_table {
     (
+        $(#[$table_meta:meta])*
+        $database:literal, $table:literal as $name:ident, $held:ident $(: $($property:expr),+)?;
+        $(
+            $(#[$column_meta:meta])*
+            $field:ident $(= $column:literal)? : $type:ty $(, $rule:expr)*;
+        )*
+    ) => {
+        #[doc = concat!("A row of [`", stringify!($name), "`], as weft holds it.")]
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        pub struct $held {
+            /// UUID of the row.
+            pub uuid: ::uuid::Uuid,
+            $( $(#[$column_meta])* pub $field: <$type as $crate::held::Viewed>::Held, )*
+        }
+
+        $crate::held::held_table! {
+            @own_struct
+            $(#[$table_meta])*
+            $database, $table as $name, $held $(: $($property),+)?;
+            $( $(#[$column_meta])* $field $(= $column)? : $type $(, $rule)*; )*
+        }
+    };
+    (
+        @own_struct
         $(#[$table_meta:meta])*
         $database:literal, $table:literal as $name:ident, $held:ident $(: $($property:expr),+)?;
         $(
@@ -121,20 +146,22 @@ macro_rules! held_table {
             $( $(#[$column_meta])* $field $(= $column)? : $type $(, $rule)*; )*
         }
 
-        $crate::table::table! {
-            #[doc = concat!("A row of [`", stringify!($name), "`], as weft holds it.")]
+        $crate::table::impl_table! {
             $database, $table as $held $(: $($property),+)?;
-            $(
-                $(#[$column_meta])*
-                $field $(= $column)? : <$type as $crate::held::Viewed>::Held $(, $rule)*;
-            )*
+            $( $field $(= $column)? : <$type as $crate::held::Viewed>::Held $(, $rule)*; )*
         }
 
         impl $held {
             /// Converts a row of the public type.
             #[must_use]
             pub fn of(row: &$name) -> $held {
-                $held { uuid: row.uuid, $( $field: $crate::held::Viewed::hold(&row.$field), )* }
+                let mut held = $held { uuid: row.uuid, ..$held::default() };
+                $(
+                    if row.$field != <$type>::default() {
+                        held.$field = $crate::held::Viewed::hold(&row.$field);
+                    }
+                )*
+                held
             }
 
             /// Returns a copy of the public type.
@@ -188,6 +215,16 @@ mod tests {
         let (port, held) = (port(), PortRow::of(&port()));
         assert_eq!((held.view(), held.insert()), (port.clone(), port.insert()));
         assert_eq!(PortRow::from_row(port.uuid, &port.to_row()), Ok(held));
+    }
+
+    #[test]
+    fn a_rare_column_that_is_emptied_equals_one_that_was_never_set() {
+        let mut held = PortRow::of(&LogicalSwitchPort::default());
+        held.tag = Some(7);
+        assert_ne!(held, PortRow::default());
+        assert_eq!(held.view().tag, Some(7));
+        held.tag = None;
+        assert_eq!(held, PortRow::default());
     }
 
     #[test]

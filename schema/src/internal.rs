@@ -23,7 +23,8 @@ pub mod vxlan;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use crate::held::{Convert, Viewed};
-pub use crate::nb::{acl::AclRow, logical_switch_port::PortRow, port_group::GroupRow};
+pub use crate::nb::logical_switch_port::{PortRow, RareColumns, RareStorage};
+pub use crate::nb::{acl::AclRow, port_group::GroupRow};
 pub use crate::text::{Text, TextMap, TextSet};
 pub use address_range::AddressRange;
 pub use protocol::Protocol;

@@ -246,6 +246,20 @@ macro_rules! table {
             $( $(#[$column_meta])* pub $field: $type, )*
         }
 
+        $crate::table::impl_table! {
+            $database, $table as $name $(: $($property),+)?;
+            $( $field $(= $column)? : $type $(, $rule)*; )*
+        }
+    };
+}
+
+/// Implements [`Table`] and [`Fields`] for a struct that has each column as a field, or
+/// dereferences to one that has it.
+macro_rules! impl_table {
+    (
+        $database:literal, $table:literal as $name:ident $(: $($property:expr),+)?;
+        $( $field:ident $(= $column:literal)? : $type:ty $(, $rule:expr)*; )*
+    ) => {
         impl $crate::table::Table for $name {
             const DATABASE: &'static str = $database;
             const NAME: &'static str = $table;
@@ -260,15 +274,14 @@ macro_rules! table {
                 uuid: ::uuid::Uuid,
                 row: &::weft_ovsdb::Row,
             ) -> Result<Self, $crate::column::ColumnError> {
-                Ok(Self {
-                    uuid,
-                    $( $field: $crate::column::read(
-                        $table,
-                        uuid,
-                        $crate::table::column_name!($field $(= $column)?),
-                        row,
-                    )?, )*
-                })
+                let mut typed = Self { uuid, ..Self::default() };
+                $(
+                    let column = $crate::table::column_name!($field $(= $column)?);
+                    if let Some(value) = $crate::column::read($table, uuid, column, row)? {
+                        typed.$field = value;
+                    }
+                )*
+                Ok(typed)
             }
 
             fn to_row(&self) -> ::weft_ovsdb::Row {
@@ -336,4 +349,4 @@ macro_rules! column_name {
     };
 }
 
-pub(crate) use {column_name, table};
+pub(crate) use {column_name, impl_table, table};
