@@ -400,8 +400,9 @@ impl Index {
     /// Applies a pod. A *launcher*, a pod that runs a virtual machine of KubeVirt, only changes the
     /// one pod that stands for its machine (`index/workloads/machines.rs`).
     fn apply_pod_or_launcher(&mut self, mut pod: Pod) {
-        self.guests.complete(&mut pod);
-        let (id, machine) = (pod.id(), launcher::machine_of(&pod));
+        let id = pod.id();
+        self.guests.complete(&id, &mut pod);
+        let machine = launcher::machine_of(&pod);
         if let Some(former) = self.machines.remove(&id, machine.as_ref()) {
             self.apply_machine(&former);
         }
@@ -430,7 +431,9 @@ impl Index {
         }
         pod.namespace = self.names.share(&pod.namespace);
         pod.node = pod.node.map(|it| self.names.share(&it));
+        // All tables share the ID that the pod got first.
         let id = pod.id();
+        let id = self.labels.id_of(&id).cloned().unwrap_or(id);
         self.hosts.observe_pod(&id, Some(&pod));
         self.migration.observe_pod(&id, Some(&pod));
         if self.labels.of_pod(&id).is_some_and(|it| *it != pod.labels) {
@@ -451,7 +454,7 @@ impl Index {
         // A pod that stays on the pod network that weft replaces gets no port.
         let removed = match self.migration.leaves_out(&id) {
             true => self.pods.remove(&id, &mut self.problems),
-            false => self.pods.apply(&pod, &mut self.problems),
+            false => self.pods.apply(&id, &pod, &mut self.problems),
         };
         self.remove_ports(removed);
     }

@@ -385,7 +385,8 @@ impl Addresses {
     }
 
     fn held(&self, port: &PortId) -> Option<&Held> {
-        self.networks.get(&port.network)?.held.get(&port.interface)
+        let space = self.networks.get(&port.network)?;
+        space.held.get(&port.interface).map(Box::as_ref)
     }
 
     fn space(&self, network: &NetworkId) -> Option<(&Space, &Domain)> {

@@ -18,6 +18,7 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -70,9 +71,14 @@ pub(crate) enum Way {
     Bgp,
 }
 
-/// A pod.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct PodId {
+/// A pod. It is one pointer, because many tables have an entry for each pod. Sorts by namespace,
+/// then by name.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct PodId(Arc<PodName>);
+
+/// The content of a [`PodId`].
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(crate) struct PodName {
     pub(crate) namespace: Arc<str>,
     pub(crate) name: Arc<str>,
 }
@@ -123,10 +129,23 @@ pub(crate) struct PortId {
 
 impl PodId {
     pub(crate) fn new(namespace: &str, name: &str) -> Self {
-        Self {
-            namespace: namespace.into(),
-            name: name.into(),
-        }
+        Self::sharing(&namespace.into(), &name.into())
+    }
+
+    /// Like [`PodId::new`], without a copy of the texts.
+    pub(crate) fn sharing(namespace: &Arc<str>, name: &Arc<str>) -> Self {
+        Self(Arc::new(PodName {
+            namespace: Arc::clone(namespace),
+            name: Arc::clone(name),
+        }))
+    }
+}
+
+impl Deref for PodId {
+    type Target = PodName;
+
+    fn deref(&self) -> &PodName {
+        &self.0
     }
 }
 
@@ -235,7 +254,7 @@ impl InterfaceId {
 
     /// Name of its port, which is the `iface-id` of the interface on the node.
     pub(crate) fn port_name(&self) -> String {
-        let PodId { namespace, name } = &self.pod;
+        let PodName { namespace, name } = &*self.pod;
         match &self.name {
             None => keys::pod_port(namespace, name),
             Some(interface) => keys::further_pod_port(namespace, name, interface),
@@ -251,7 +270,7 @@ impl InterfaceId {
 /// The value of `pod` in `external_ids` of its port.
 impl fmt::Display for InterfaceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let PodId { namespace, name } = &self.pod;
+        let PodName { namespace, name } = &*self.pod;
         match &self.name {
             None => f.write_str(name),
             Some(interface) => write!(f, "{namespace}/{name}/{interface}"),
@@ -294,6 +313,23 @@ impl PortId {
             network: NetworkId::parse(network),
             interface,
         }
+    }
+}
+
+impl Ord for PodId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        // The pods of a namespace usually share one copy of its name.
+        let namespaces = match Arc::ptr_eq(&self.namespace, &other.namespace) {
+            true => Ordering::Equal,
+            false => self.namespace.cmp(&other.namespace),
+        };
+        namespaces.then_with(|| self.name.cmp(&other.name))
+    }
+}
+
+impl PartialOrd for PodId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

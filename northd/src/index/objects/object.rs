@@ -152,10 +152,7 @@ impl Pod {
     }
 
     pub(crate) fn id(&self) -> PodId {
-        PodId {
-            namespace: Arc::clone(&self.namespace),
-            name: Arc::clone(&self.name),
-        }
+        PodId::sharing(&self.namespace, &self.name)
     }
 }
 

@@ -40,9 +40,9 @@ pub(super) fn port(
     let shown = tenant::shown_addresses(port, cluster);
     addresses.extend(shown.iter().map(|(shown, _)| *shown));
     let addresses = TextSet::from_iter([format!("{} {}", assignment.mac, joined(&addresses, " "))]);
-    let name = match cluster.pods.id_of(port) {
-        Some(id) if id.name.is_none() => Arc::clone(&id.pod.name),
-        _ => port.interface.to_string().into(),
+    let name = match port.interface.name {
+        None => Arc::clone(&port.interface.pod.name),
+        Some(_) => port.interface.to_string().into(),
     };
     let mut external_ids = vec![
         (keys::NAMESPACE, texts.share(&port.network.to_string())),

@@ -50,10 +50,7 @@ impl Cluster<'_> {
         for ((address, port), endpoint) in known {
             let addresses = match &endpoint.pod {
                 Some(pod) => {
-                    let pod = PodId {
-                        namespace: Arc::clone(namespace),
-                        name: Arc::clone(pod),
-                    };
+                    let pod = PodId::sharing(namespace, pod);
                     self.addresses.addresses_of(&self.pods.serving_port(&pod))
                 }
                 None => vec![address],

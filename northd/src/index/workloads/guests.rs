@@ -55,11 +55,11 @@ impl Guests {
     }
 
     /// Notes a pod. If it is a launcher, gives it the MAC address of its guest.
-    pub(crate) fn complete(&mut self, pod: &mut Pod) {
+    pub(crate) fn complete(&mut self, id: &PodId, pod: &mut Pod) {
         let Some(name) = pod.annotations.get(DOMAIN) else {
-            return self.forget(&pod.id());
+            return self.forget(id);
         };
-        self.launchers.insert(pod.id(), pod.clone());
+        self.launchers.insert(id.clone(), pod.clone());
         if let Some(Some(mac)) = self.macs.get(&ObjectRef::new(KIND, &pod.namespace, name)) {
             pod.annotations.insert(MAC.to_owned(), mac.clone());
         }

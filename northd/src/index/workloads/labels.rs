@@ -66,17 +66,17 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        if namespace.labels_of(&pod.name) == Some(labels) {
+        if namespace.labels_of(pod) == Some(labels) {
             return;
         }
-        let before = namespace.selectors_of(&pod.name).clone();
-        namespace.remove(&pod.name);
+        let before = namespace.selectors_of(pod).clone();
+        namespace.remove(pod);
         let selections = &self.selections;
-        namespace.insert(&pod.name, labels, |id| {
+        namespace.insert(pod, labels, |id| {
             let selection = selections.get(id);
             selection.is_some_and(|it| it.selector.pods.matches(labels))
         });
-        let now = namespace.selectors_of(&pod.name);
+        let now = namespace.selectors_of(pod);
         for id in before.symmetric_difference(now) {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
@@ -86,10 +86,10 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        for id in namespace.selectors_of(&pod.name) {
+        for id in namespace.selectors_of(pod) {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
-        namespace.remove(&pod.name);
+        namespace.remove(pod);
         self.remove_namespace_if_unused(&pod.namespace);
     }
 
@@ -112,18 +112,18 @@ impl Labels {
 
     /// The labels of a pod.
     pub(crate) fn of_pod(&self, pod: &PodId) -> Option<&LabelSet> {
-        self.namespaces.get(&pod.namespace)?.labels_of(&pod.name)
+        self.namespaces.get(&pod.namespace)?.labels_of(pod)
+    }
+
+    /// Returns the stored copy of a pod's ID.
+    pub(crate) fn id_of(&self, pod: &PodId) -> Option<&PodId> {
+        self.namespaces.get(&pod.namespace)?.id_of(pod)
     }
 
     /// Every pod, ascending.
     pub(crate) fn pods(&self) -> impl Iterator<Item = PodId> {
         let sorted: BTreeMap<_, _> = self.namespaces.iter().collect();
-        sorted.into_iter().flat_map(|(name, namespace)| {
-            namespace.pods().map(|pod| PodId {
-                namespace: Arc::clone(name),
-                name: Arc::clone(pod),
-            })
-        })
+        sorted.into_values().flat_map(Namespace::pods).cloned()
     }
 
     /// The pods of a namespace, each with its labels.
@@ -207,11 +207,7 @@ impl Labels {
         let namespaces = selection.flat_map(|it| it.namespaces().map(move |name| (it, name)));
         let members = namespaces.filter_map(|(selection, name)| {
             let namespace = self.namespaces.get(name)?;
-            let pods = namespace.members(id, &selection.selector.pods);
-            Some(pods.map(|pod| PodId {
-                namespace: Arc::clone(name),
-                name: Arc::clone(pod),
-            }))
+            Some(namespace.members(id, &selection.selector.pods).cloned())
         });
         members.flatten().collect()
     }
@@ -225,7 +221,7 @@ impl Labels {
     /// The selectors that match a pod.
     pub(crate) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
         let namespace = self.namespaces.get(&pod.namespace);
-        namespace.map_or(NONE, |it| it.selectors_of(&pod.name))
+        namespace.map_or(NONE, |it| it.selectors_of(pod))
     }
 
     /// Pods that each selector has begun or ceased to match since the last call. A pod may be
@@ -291,11 +287,7 @@ impl Labels {
                 }
                 _ => continue,
             };
-            let changes = self.changes.entry(*id).or_default();
-            changes.extend(pods.into_iter().map(|pod| PodId {
-                namespace: Arc::clone(name),
-                name: pod,
-            }));
+            self.changes.entry(*id).or_default().extend(pods);
         }
     }
 }

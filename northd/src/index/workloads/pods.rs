@@ -85,11 +85,10 @@ impl Pods {
     }
 
     /// Adds or replaces a pod. Returns the ports that it does not need any more.
-    pub(crate) fn apply(&mut self, pod: &Pod, problems: &mut Problems) -> Vec<PortId> {
-        let id = pod.id();
+    pub(crate) fn apply(&mut self, id: &PodId, pod: &Pod, problems: &mut Problems) -> Vec<PortId> {
         let spec = InterfaceSpec::of(pod, &mut self.workloads);
         let asked = pod.annotations.get(NETWORKS).filter(|_| spec.is_some());
-        let selected = asked.map_or_else(|| Ok(Selected::default()), |it| secondary::read(it, &id));
+        let selected = asked.map_or_else(|| Ok(Selected::default()), |it| secondary::read(it, id));
         let is_refused = selected.is_err();
         let selected = selected.unwrap_or_else(|message| {
             let field = annotations::field(NETWORKS);
@@ -100,27 +99,27 @@ impl Pods {
         });
         problems.set(Subject::Secondary(id.clone()), selected.refused);
         if !is_refused {
-            self.set_selections(pod, selected.options);
+            self.set_selections(id, pod, selected.options);
         }
         let mut secondary = selected.interfaces;
         let tenant = spec.as_ref().filter(|_| self.is_tenant(&id.namespace));
-        secondary.extend(tenant.map(|spec| on_tenants_network(&id, spec)));
+        secondary.extend(tenant.map(|spec| on_tenants_network(id, spec)));
         // With a list that cannot be read, a pod keeps the interfaces that it has.
-        let mut removed = match is_refused && self.secondary.contains_key(&id) {
+        let mut removed = match is_refused && self.secondary.contains_key(id) {
             true => Vec::new(),
-            false => self.set_secondary(&id, networks_of(&secondary)),
+            false => self.set_secondary(id, networks_of(&secondary)),
         };
         let Some(spec) = spec else {
-            removed.extend(self.remove_port(PortId::first(&id)));
+            removed.extend(self.remove_port(PortId::first(id)));
             return removed;
         };
         for secondary in secondary {
             let stored = annotations::allocation_of(&secondary.interface);
             let stored = pod.annotations.get(&stored).map(String::as_str);
-            self.put_secondary(&id, &spec, secondary, stored);
+            self.put_secondary(id, &spec, secondary, stored);
         }
         let stored = pod.annotations.get(ALLOCATION).map(String::as_str);
-        self.put_first(&id, spec, stored);
+        self.put_first(id, spec, stored);
         removed
     }
 
@@ -217,12 +216,6 @@ impl Pods {
             .get(&port.network)?
             .get(&port.interface)
             .map(Box::as_ref)
-    }
-
-    /// Returns the stored ID of an interface. Whatever keeps its texts costs no copy of them.
-    pub(crate) fn id_of(&self, port: &PortId) -> Option<&InterfaceId> {
-        let interfaces = self.interfaces.get(&port.network)?;
-        Some(interfaces.get_key_value(&port.interface)?.0)
     }
 
     /// The interfaces on a network.

@@ -158,7 +158,7 @@ impl Addresses {
             port: uuid,
             is_stored: self.settings.records == Records::Rows,
         };
-        space.held.insert(port.interface.clone(), held);
+        space.held.insert(port.interface.clone(), Box::new(held));
         match self.settings.records {
             Records::Rows => self.touched.push(port.clone()),
             Records::Annotations | Records::Others => _ = self.unstored.insert(port.clone()),

@@ -34,8 +34,8 @@ pub(super) struct Space {
     subnets: Option<SubnetPool>,
     /// True if new pods get single addresses, and not those of a block of this network.
     takes_singles: bool,
-    /// All interfaces that have an address.
-    pub(super) held: BTreeMap<InterfaceId, Held>,
+    /// All interfaces that have an address. In boxes, because the tree's nodes are half empty.
+    pub(super) held: BTreeMap<InterfaceId, Box<Held>>,
 }
 
 /// The assignment of an interface.

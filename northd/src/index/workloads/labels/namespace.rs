@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use super::SelectorId;
 use super::selector::{Anchor, LabelSelector, LabelSet};
+use crate::index::objects::id::PodId;
 
 #[derive(Debug, Default)]
 pub(super) struct Namespace {
-    pods: BTreeMap<Arc<str>, Arc<LabelSet>>,
+    pods: BTreeMap<PodId, Arc<LabelSet>>,
     groups: BTreeMap<Arc<LabelSet>, Group>,
     /// Groups under each anchor of their labels.
     by_anchor: BTreeSet<(Anchor, Arc<LabelSet>)>,
@@ -24,30 +25,36 @@ pub(super) struct Namespace {
 /// Pods with equal labels.
 #[derive(Debug, Default)]
 struct Group {
-    pods: BTreeSet<Arc<str>>,
+    pods: BTreeSet<PodId>,
     /// Selectors that match the labels.
     selectors: BTreeSet<SelectorId>,
 }
 
 impl Namespace {
-    pub(super) fn pods(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(super) fn pods(&self) -> impl Iterator<Item = &PodId> {
         self.pods.keys()
     }
 
     pub(super) fn labelled(&self) -> impl Iterator<Item = (&str, &LabelSet)> {
-        self.pods.iter().map(|(pod, labels)| (&**pod, &**labels))
+        self.pods
+            .iter()
+            .map(|(pod, labels)| (&*pod.name, &**labels))
     }
 
     pub(super) fn has_pods(&self) -> bool {
         !self.pods.is_empty()
     }
 
-    pub(super) fn labels_of(&self, pod: &str) -> Option<&LabelSet> {
+    pub(super) fn id_of(&self, pod: &PodId) -> Option<&PodId> {
+        Some(self.pods.get_key_value(pod)?.0)
+    }
+
+    pub(super) fn labels_of(&self, pod: &PodId) -> Option<&LabelSet> {
         self.pods.get(pod).map(Arc::as_ref)
     }
 
     /// Selectors that match a pod.
-    pub(super) fn selectors_of(&self, pod: &str) -> &BTreeSet<SelectorId> {
+    pub(super) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
         let group = self.pods.get(pod).and_then(|it| self.groups.get(it));
         group.map_or(super::NONE, |it| &it.selectors)
     }
@@ -55,7 +62,7 @@ impl Namespace {
     /// Adds a pod that is not there yet. `matches` compares a selector with the pod's labels.
     pub(super) fn insert(
         &mut self,
-        pod: &Arc<str>,
+        pod: &PodId,
         labels: &LabelSet,
         matches: impl Fn(&SelectorId) -> bool,
     ) {
@@ -74,12 +81,12 @@ impl Namespace {
                 .extend(Anchor::of(&labels).map(|it| (it, Arc::clone(&labels))));
         }
         if let Some(group) = self.groups.get_mut(&labels) {
-            group.pods.insert(Arc::clone(pod));
+            group.pods.insert(pod.clone());
         }
-        self.pods.insert(Arc::clone(pod), labels);
+        self.pods.insert(pod.clone(), labels);
     }
 
-    pub(super) fn remove(&mut self, pod: &str) {
+    pub(super) fn remove(&mut self, pod: &PodId) {
         let Some(labels) = self.pods.remove(pod) else {
             return;
         };
@@ -97,7 +104,7 @@ impl Namespace {
     }
 
     /// Adds a selector. Returns the pods that it matches.
-    pub(super) fn attach(&mut self, id: SelectorId, selector: &LabelSelector) -> Vec<Arc<str>> {
+    pub(super) fn attach(&mut self, id: SelectorId, selector: &LabelSelector) -> Vec<PodId> {
         for anchor in selector.anchors() {
             self.selectors.insert((anchor, id));
         }
@@ -114,7 +121,7 @@ impl Namespace {
     }
 
     /// Removes a selector. Returns the pods that it matched.
-    pub(super) fn detach(&mut self, id: SelectorId, selector: &LabelSelector) -> Vec<Arc<str>> {
+    pub(super) fn detach(&mut self, id: SelectorId, selector: &LabelSelector) -> Vec<PodId> {
         for anchor in selector.anchors() {
             self.selectors.remove(&(anchor, id));
         }
@@ -134,7 +141,7 @@ impl Namespace {
         &self,
         id: SelectorId,
         selector: &LabelSelector,
-    ) -> impl Iterator<Item = &Arc<str>> {
+    ) -> impl Iterator<Item = &PodId> {
         let candidates = self.candidates(selector).into_iter();
         let groups = candidates.filter_map(|labels| self.groups.get(&labels));
         groups

@@ -24,13 +24,18 @@ pub(crate) struct Selections {
 }
 
 impl Pods {
-    pub(super) fn set_selections(&mut self, pod: &Pod, options: BTreeMap<Arc<str>, Options>) {
-        let (id, status) = (pod.id(), pod.annotations.get(NETWORK_STATUS).cloned());
+    pub(super) fn set_selections(
+        &mut self,
+        id: &PodId,
+        pod: &Pod,
+        options: BTreeMap<Arc<str>, Options>,
+    ) {
+        let status = pod.annotations.get(NETWORK_STATUS).cloned();
         let now = (!options.is_empty()).then_some(Selections { options, status });
-        if self.selections.remove(&id) != now {
+        if self.selections.remove(id) != now {
             self.changes.secondary.insert(id.clone());
         }
-        self.selections.extend(now.map(|now| (id, now)));
+        self.selections.extend(now.map(|now| (id.clone(), now)));
     }
 
     /// The settings that the node applies to a secondary interface.
