@@ -33,7 +33,7 @@ use uuid::Uuid;
 
 use self::domain::Domain;
 use self::space::{Held, Space};
-use super::addressing::ipv4_span;
+use super::addressing::{MacText, ipv4_span};
 use super::record::{Allocation, Note, Record};
 use super::span::Span;
 use crate::diagnostic::Diagnostic;
@@ -74,7 +74,7 @@ pub(crate) struct Addresses {
 pub(crate) struct Assignment {
     pub(crate) port: Uuid,
     pub(crate) request: Arc<Request>,
-    pub(crate) mac: String,
+    pub(crate) mac: MacText,
     pub(crate) addresses: Vec<IpAddr>,
     /// The addresses with the lengths of their on-link networks.
     pub(crate) prefixed: Vec<String>,
@@ -279,7 +279,10 @@ impl Addresses {
             block_length: held.place.block_length,
             mac: Some(held.mac()),
             labels: held.identity.as_ref().and_then(Identity::digest),
-            network: self.networks.get(&port.network).map(|it| it.spec.clone()),
+            network: self
+                .networks
+                .get(&port.network)
+                .map(|it| Arc::clone(&it.spec)),
         })
     }
 

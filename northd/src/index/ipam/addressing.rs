@@ -3,6 +3,7 @@
 //! An *index* is the 32-bit number that weft assigns to an interface. It is the IPv4 address, and
 //! the low 32 bits of the IPv6 and the MAC address. A `Span` is a prefix of indices.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv6Net};
@@ -76,8 +77,51 @@ pub(crate) fn ipv4_span(networks: &[IpNet]) -> Option<Span> {
 /// The MAC address of an index: `0a:58` and its 32 bits.
 #[must_use]
 pub(crate) fn mac(index: u32) -> String {
-    let [a, b, c, d] = index.to_be_bytes();
-    format!("0a:58:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
+    MacText::OfIndex(index).to_string()
+}
+
+/// A MAC address as rows and annotations write it. Equal texts have equal values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MacText {
+    /// The address that follows from this index.
+    OfIndex(u32),
+    /// Any other text. That of an annotation may be no valid address.
+    Other(Box<str>),
+}
+
+impl From<&str> for MacText {
+    fn from(text: &str) -> Self {
+        let index = || {
+            let bytes = text.strip_prefix("0a:58")?.as_bytes();
+            let ([a, b, c, d], []) = bytes.as_chunks::<3>() else {
+                return None;
+            };
+            let digit = |it: u8| {
+                char::from(it)
+                    .to_digit(16)
+                    .filter(|_| !it.is_ascii_uppercase())
+            };
+            [a, b, c, d]
+                .into_iter()
+                .try_fold(0, |index, byte| match *byte {
+                    [b':', high, low] => Some((index << 8) | (digit(high)? << 4) | digit(low)?),
+                    _ => None,
+                })
+        };
+        index().map_or_else(|| Self::Other(text.into()), Self::OfIndex)
+    }
+}
+
+impl fmt::Display for MacText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OfIndex(index) => {
+                let [a, b, c, d] = index.to_be_bytes();
+                write!(f, "0a:58:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
+            }
+            Self::Other(text) => f.write_str(text),
+        }
+    }
 }
 
 fn ipv6(network: Ipv6Net, index: u32) -> Ipv6Addr {
@@ -92,6 +136,31 @@ pub(crate) fn low_bits(address: IpAddr) -> u32 {
         IpAddr::V6(address) => {
             let [.., a, b, c, d] = address.octets();
             u32::from_be_bytes([a, b, c, d])
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_exact_text_of_a_derived_mac_address_is_stored_as_its_index() {
+        for (text, index) in [
+            ("0a:58:0a:80:00:09", Some(0x0a80_0009)),
+            ("0a:58:ff:ff:ff:ff", Some(u32::MAX)),
+            ("0a:58:0A:80:00:09", None),
+            ("0a:58:0a:80:00:9", None),
+            ("0a:58:0a:80:00:09 ", None),
+            ("0a:58:0a:80:00:09:01", None),
+            ("0a:58:0a-80:00:09", None),
+            ("0a:58:0a:80:00:é", None),
+            ("02:00:0a:80:00:09", None),
+            ("", None),
+        ] {
+            let expected = index.map_or_else(|| MacText::Other(text.into()), MacText::OfIndex);
+            assert_eq!(MacText::from(text), expected);
+            assert_eq!(expected.to_string(), text);
         }
     }
 }

@@ -19,6 +19,7 @@ use weft_schema::internal::PortRow;
 use weft_schema::keys;
 use weft_schema::nb::LogicalRouterPort;
 
+use super::addressing::MacText;
 use crate::diagnostic::ObjectRef;
 use crate::index::objects::annotations::{self, ALLOCATION};
 use crate::index::objects::id::InterfaceId;
@@ -108,18 +109,19 @@ pub(crate) struct Allocation {
     /// Length of the block that it is in, in bits of the index, if it is in one.
     pub(crate) block_length: Option<u8>,
     /// Its MAC address; `None` if an earlier version has written this.
-    pub(crate) mac: Option<String>,
+    pub(crate) mac: Option<MacText>,
     /// Its network; `None` if an earlier version has written this.
-    pub(crate) network: Option<NetworkSpec>,
+    pub(crate) network: Option<Arc<NetworkSpec>>,
     /// The labels that its identity stands for; `None` if it has no identity.
     pub(crate) labels: Option<Digest>,
 }
 
 /// The annotation's value.
 #[derive(Deserialize, Serialize)]
-struct Written {
+struct Written<'a> {
     /// With the length of the block, if there is one.
-    address: String,
+    #[serde(borrow)]
+    address: Cow<'a, str>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mac: Option<String>,
     /// `ROUTER SUBNET,SUBNET`. Absent for a network on the cluster's router without subnets.
@@ -127,7 +129,8 @@ struct Written {
     network: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     labels: Option<Digest>,
-    uid: String,
+    #[serde(borrow)]
+    uid: Cow<'a, str>,
 }
 
 impl Allocation {
@@ -143,15 +146,16 @@ impl Allocation {
             && !has_other_network
     }
 
-    /// Reads the annotation of the pod with this UID. `router` is the cluster's.
-    pub(crate) fn parse(text: &str, uid: &str, router: &Arc<str>) -> Option<Self> {
-        let written: Written = serde_json::from_str(text).ok()?;
+    /// Reads the annotation of the pod with this UID. `usual` is the network of an annotation
+    /// that names none.
+    pub(crate) fn parse(text: &str, uid: &str, usual: &Arc<NetworkSpec>) -> Option<Self> {
+        let written: Written<'_> = serde_json::from_str(text).ok()?;
         if written.uid != uid {
             return None;
         }
         let (address, length) = match written.address.split_once('/') {
             Some((address, length)) => (address, Some(length.parse::<u8>().ok()?)),
-            None => (written.address.as_str(), None),
+            None => (&*written.address, None),
         };
         let address: IpAddr = address.parse().ok()?;
         let block_length = match (address, length) {
@@ -162,11 +166,11 @@ impl Allocation {
             address,
             block_length,
             network: match (written.network, &written.mac) {
-                (Some(text), _) => Some(network(&text)?),
-                (None, Some(_)) => Some(NetworkSpec::without_subnets(router)),
+                (Some(text), _) => Some(Arc::new(network(&text)?)),
+                (None, Some(_)) => Some(Arc::clone(usual)),
                 (None, None) => None,
             },
-            mac: written.mac,
+            mac: written.mac.as_deref().map(MacText::from),
             labels: written.labels,
         })
     }
@@ -178,16 +182,16 @@ impl Allocation {
             IpAddr::V6(_) => length.saturating_add(INDEX_BEGINS),
         });
         let usual = NetworkSpec::without_subnets(router);
-        let network = self.network.filter(|it| *it != usual);
+        let network = self.network.filter(|it| **it != usual);
         let written = Written {
             address: match length {
-                Some(length) => format!("{}/{length}", self.address),
-                None => self.address.to_string(),
+                Some(length) => format!("{}/{length}", self.address).into(),
+                None => self.address.to_string().into(),
             },
-            mac: self.mac,
+            mac: self.mac.map(|it| it.to_string()),
             network: network.map(|it| format!("{} {}", it.router, joined(&it.subnets, ","))),
             labels: self.labels,
-            uid: uid.to_owned(),
+            uid: uid.into(),
         };
         serde_json::to_string(&written).unwrap_or_default()
     }

@@ -82,6 +82,11 @@ pub(crate) fn allocation_of(interface: &str) -> String {
     format!("{ALLOCATION}.{interface}")
 }
 
+/// Reverts [`allocation_of`]. Returns `None` for any other annotation.
+pub(crate) fn interface_of(annotation: &str) -> Option<&str> {
+    annotation.strip_prefix(ALLOCATION)?.strip_prefix('.')
+}
+
 /// Reads [`ADDRESSES`].
 pub(crate) fn addresses(text: &str) -> Result<Vec<IpAddr>, String> {
     let addresses = text.split(',').map(str::trim);

@@ -78,7 +78,7 @@ impl Cluster<'_> {
             name: "weft".to_owned(),
             interface: "eth0".to_owned(),
             ips: first.addresses.into_iter().collect(),
-            mac: first.mac,
+            mac: first.mac.to_string(),
             default: true,
             gateway: None,
         }];
@@ -93,7 +93,7 @@ impl Cluster<'_> {
                 name: network.to_string(),
                 interface: name.to_string(),
                 ips: assignment.addresses.into_iter().collect(),
-                mac: assignment.mac,
+                mac: assignment.mac.to_string(),
                 default: false,
                 gateway,
             });

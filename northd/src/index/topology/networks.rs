@@ -346,7 +346,7 @@ impl Networks {
             return None;
         }
         let has = self.spec(network);
-        let stored = || pods.stored_on(network).find_map(|it| it.network.as_ref());
+        let stored = || pods.stored_on(network).find_map(|it| it.network.as_deref());
         let in_force = match self.settings.records {
             Records::Rows => has.filter(|_| matches!(asked, Declaration::Refused(_))),
             Records::Annotations => has.or_else(stored),

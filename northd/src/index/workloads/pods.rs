@@ -33,6 +33,7 @@ use crate::index::objects::interner::Interner;
 use crate::index::objects::object::Pod;
 use crate::index::problems::{Problems, Subject};
 use crate::index::settings::Settings;
+use crate::index::topology::network_spec::NetworkSpec;
 
 pub(crate) use self::interface::{Interface, InterfaceSpec, Request};
 
@@ -51,6 +52,8 @@ pub(crate) struct Pods {
     /// they are a tenant's.
     postponed: BTreeMap<PodId, Pod>,
     workloads: Interner<str>,
+    /// The network of most stored assignments: on the cluster's router, without subnets.
+    usual_network: Arc<NetworkSpec>,
     changes: PodChanges,
 }
 
@@ -73,6 +76,7 @@ pub(crate) struct PodChanges {
 impl Pods {
     pub(crate) fn new(settings: Arc<Settings>) -> Self {
         Self {
+            usual_network: Arc::new(NetworkSpec::without_subnets(&settings.router)),
             settings,
             interfaces: HashMap::new(),
             secondary: BTreeMap::new(),
@@ -176,8 +180,8 @@ impl Pods {
             networks.extend(networks_of(secondary.as_slice()));
             removed.extend(self.set_secondary(&pod, networks));
             if let Some(secondary) = secondary {
-                let stored = spec.stored_for_tenant.clone();
-                self.put_secondary(&pod, &spec, secondary, stored.as_deref());
+                let stored = spec.annotated().stored_for_tenant.as_deref();
+                self.put_secondary(&pod, &spec, secondary, stored);
             }
             self.put_first(&pod, spec, None);
         }
@@ -198,7 +202,7 @@ impl Pods {
         let networks = self.tenants.iter().cloned().map(NetworkId::Namespace);
         networks.flat_map(|network| {
             let ports = self.on_network(&network);
-            ports.map(|(id, interface)| (PortId::first(&id.pod), &interface.spec.node))
+            ports.map(|(id, interface)| (PortId::first(&id.pod), interface.spec.node()))
         })
     }
 
@@ -238,7 +242,7 @@ impl Pods {
         self.interfaces.iter().flat_map(|(network, interfaces)| {
             let on_nodes = interfaces
                 .iter()
-                .filter(|(_, it)| nodes.contains(&it.spec.node));
+                .filter(|(_, it)| nodes.contains(it.spec.node()));
             on_nodes.map(|(interface, _)| PortId::new(network, interface))
         })
     }
@@ -274,7 +278,7 @@ impl Pods {
             return;
         };
         let uid = interface.spec.uid();
-        if let Some(stored) = Allocation::parse(&note.value, &uid, &self.settings.router) {
+        if let Some(stored) = Allocation::parse(&note.value, uid, &self.usual_network) {
             interface.stored = Some(stored);
             self.changes.stored.insert(port);
         }
@@ -288,7 +292,7 @@ impl Pods {
         if annotation == ALLOCATION {
             return Some(PortId::first(pod));
         }
-        let interface = annotation.strip_prefix(ALLOCATION)?.strip_prefix('.')?;
+        let interface = annotations::interface_of(annotation)?;
         let (name, network) = self.secondary.get(pod)?.get_key_value(interface)?;
         Some(PortId::secondary(network.clone(), pod, name))
     }
@@ -315,7 +319,7 @@ impl Pods {
         let port = PortId::first(pod);
         // Addresses that a tenant's pod asks for are those on its tenant's network.
         let request = match self.is_tenant(&pod.namespace) {
-            true => Ok(Arc::new(spec.any_address())),
+            true => Ok(Arc::clone(&spec.any_address)),
             false => spec.request(&port.interface),
         };
         self.put(port, spec, request, stored);
@@ -329,14 +333,7 @@ impl Pods {
         stored: Option<&str>,
     ) {
         let port = PortId::secondary(secondary.network, pod, &secondary.interface);
-        let addresses = Some(secondary.addresses).filter(|it| !it.is_empty());
-        let spec = InterfaceSpec {
-            addresses: addresses.map(Arc::from),
-            mac: secondary.mac.map(Arc::from),
-            stored_for_tenant: None,
-            shown: None,
-            ..first.clone()
-        };
+        let spec = first.secondary(secondary.addresses, secondary.mac);
         let request = spec.request(&port.interface);
         self.put(port, spec, request, stored);
     }
@@ -344,11 +341,12 @@ impl Pods {
     fn put(
         &mut self,
         port: PortId,
-        spec: InterfaceSpec,
+        mut spec: InterfaceSpec,
         request: Result<Arc<Request>, Box<crate::Diagnostic>>,
         stored: Option<&str>,
     ) {
-        let read = || Allocation::parse(stored?, spec.uid.as_deref()?, &self.settings.router);
+        let uid = Some(spec.uid()).filter(|it| !it.is_empty());
+        let read = || Allocation::parse(stored?, uid?, &self.usual_network);
         let stored = match self.settings.records {
             Records::Rows => None,
             Records::Annotations | Records::Others => read(),
@@ -361,7 +359,7 @@ impl Pods {
             Some(interface) => {
                 // An event may be older than the annotation. So its absence means nothing, unless
                 // this is another pod.
-                let is_another_pod = interface.spec.uid != spec.uid;
+                let is_another_pod = interface.spec.uid() != spec.uid();
                 if (stored.is_some() || is_another_pod) && stored != interface.stored {
                     interface.stored = stored;
                     self.changes.stored.insert(port.clone());
@@ -373,6 +371,10 @@ impl Pods {
                 }
                 if interface.spec.workload != spec.workload {
                     self.changes.adopted.insert(port.clone());
+                }
+                // The assignment and the row share the older copy.
+                if interface.spec.any_address == spec.any_address {
+                    spec.any_address = Arc::clone(&interface.spec.any_address);
                 }
                 interface.spec = spec;
                 if interface.request == request {
@@ -417,7 +419,7 @@ fn on_tenants_network(pod: &PodId, spec: &InterfaceSpec) -> Secondary {
     Secondary {
         network: NetworkId::Tenant(Arc::clone(&pod.namespace)),
         interface: TENANT_INTERFACE.into(),
-        addresses: spec.addresses.as_deref().unwrap_or_default().to_owned(),
-        mac: spec.mac.as_deref().map(str::to_owned),
+        addresses: spec.annotated().addresses.clone().unwrap_or_default(),
+        mac: spec.annotated().mac.clone(),
     }
 }

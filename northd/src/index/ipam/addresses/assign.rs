@@ -22,6 +22,7 @@ use super::domain::SINGLE;
 use super::space::{Held, Space};
 use super::{Addresses, Unassigned};
 use crate::index::config::Records;
+use crate::index::ipam::addressing::MacText;
 use crate::index::ipam::record::Allocation;
 use crate::index::objects::annotations::{self, ADDRESSES, MAC};
 use crate::index::objects::id::PortId;
@@ -194,7 +195,7 @@ impl Addresses {
             }
             Err(_) => true,
         };
-        let is_same_pod = *record.uid == *interface.spec.uid();
+        let is_same_pod = record.uid == interface.spec.uid();
         (is_wanted && is_same_pod).then_some((record.address, record.block_length))
     }
 
@@ -203,9 +204,10 @@ impl Addresses {
     fn request_before(&self, port: &PortId, interface: &Interface) -> Option<Arc<Request>> {
         self.address_before(port, interface)?;
         let mac = match &interface.stored {
-            Some(Allocation { mac: Some(mac), .. }) => {
-                Some(mac.clone()).filter(|it| !annotations::is_derived(it))
-            }
+            Some(Allocation { mac: Some(mac), .. }) => match mac {
+                MacText::Other(text) if !annotations::is_derived(text) => Some(text.clone()),
+                MacText::Other(_) | MacText::OfIndex(_) => None,
+            },
             Some(_) => interface
                 .request
                 .as_ref()
@@ -214,9 +216,12 @@ impl Addresses {
             None if interface.request.is_ok() => return None,
             None => None,
         };
+        if mac.is_none() {
+            return Some(Arc::clone(&interface.spec.any_address));
+        }
         let request = Request {
             mac,
-            ..interface.spec.any_address()
+            ..Request::clone(&interface.spec.any_address)
         };
         let equal = interface
             .request
@@ -235,11 +240,16 @@ impl Addresses {
             Ok(request) => request,
             Err(problem) => return Err(Unassigned::Refused(*problem.clone())),
         };
+        if request.addresses.is_empty() && request.mac.is_none() {
+            return Ok(());
+        }
         let has = self.addresses_of(port);
         let other = request.addresses.iter().find(|it| !has.contains(it));
         let (annotation, asked, has) = match (other, &request.mac) {
             (Some(other), _) => (ADDRESSES, other.to_string(), display_list(has)),
-            (None, Some(mac)) if *mac != held.mac() => (MAC, mac.clone(), held.mac()),
+            (None, Some(mac)) if MacText::from(&**mac) != held.mac() => {
+                (MAC, mac.to_string(), held.mac().to_string())
+            }
             _ => return Ok(()),
         };
         let message = format!(

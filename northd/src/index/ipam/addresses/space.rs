@@ -16,7 +16,7 @@ use weft_schema::internal::settings::PodBlocks;
 use super::domain::{BlockAddress, Domain, DomainError, GATEWAY, SINGLE};
 use super::subnet::{SubnetError, SubnetPool};
 use crate::diagnostic::Diagnostic;
-use crate::index::ipam::addressing::{Addressing, mac};
+use crate::index::ipam::addressing::{Addressing, MacText};
 use crate::index::ipam::span::Span;
 use crate::index::objects::annotations::{self, ADDRESSES, MAC, SUBNETS};
 use crate::index::objects::id::{InterfaceId, NetworkId};
@@ -29,7 +29,7 @@ use crate::index::workloads::pods::Request;
 #[derive(Debug)]
 pub(super) struct Space {
     id: NetworkId,
-    pub(super) spec: NetworkSpec,
+    pub(super) spec: Arc<NetworkSpec>,
     /// `None` if the addresses come from the nodes' parts of the router's domain.
     subnets: Option<SubnetPool>,
     /// True if new pods get single addresses, and not those of a block of this network.
@@ -63,9 +63,9 @@ pub(super) struct Place {
 }
 
 impl Held {
-    pub(super) fn mac(&self) -> String {
-        let own = self.request.mac.clone();
-        own.unwrap_or_else(|| mac(self.place.index))
+    pub(super) fn mac(&self) -> MacText {
+        let own = self.request.mac.as_deref();
+        own.map_or(MacText::OfIndex(self.place.index), MacText::from)
     }
 }
 
@@ -86,7 +86,7 @@ impl Space {
             takes_singles: pod_blocks == PodBlocks::OfNode && matches!(id, NetworkId::Namespace(_)),
             id,
             subnets: SubnetPool::new(&spec.subnets),
-            spec,
+            spec: Arc::new(spec),
             held: BTreeMap::new(),
         }
     }
@@ -242,7 +242,8 @@ impl Space {
             return Ok(());
         };
         let mut others = self.held.iter().filter(|(other, _)| *other != interface);
-        match others.find(|(_, held)| held.mac() == *mac) {
+        let wanted = MacText::from(&**mac);
+        match others.find(|(_, held)| held.mac() == wanted) {
             None => Ok(()),
             Some((other, _)) => {
                 let pod = &other.pod;

@@ -26,34 +26,41 @@ pub(crate) struct Interface {
 /// The parts of a pod that decide about an interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InterfaceSpec {
-    pub(super) uid: Option<Arc<str>>,
-    /// UID of a static pod on its node.
-    pub(super) mirrored: Option<Arc<str>>,
-    pub(super) node: Arc<str>,
-    /// Addresses that the pod asks for, as it writes them.
-    pub(super) addresses: Option<Arc<str>>,
-    /// MAC address that the pod asks for, as it writes it.
-    pub(super) mac: Option<Arc<str>>,
-    /// The stored assignment of its interface on its tenant's network, also if its namespace is not
-    /// a tenant now.
-    pub(super) stored_for_tenant: Option<Arc<str>>,
+    /// The request without the addresses that the pod asks for. Most pods ask for none, and share
+    /// it with their assignment.
+    pub(crate) any_address: Arc<Request>,
+    /// `None` if the pod has none of these annotations.
+    annotated: Option<Box<Annotated>>,
     /// The first address in the pod's status. `None` for secondary interfaces.
     pub(crate) shown: Option<IpAddr>,
     /// `KIND/NAME`. `None` without an owner.
     pub(crate) workload: Option<Arc<str>>,
 }
 
+/// The annotations that few pods have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Annotated {
+    /// Addresses that the pod asks for, as it writes them.
+    pub(super) addresses: Option<String>,
+    /// MAC address that the pod asks for, as it writes it.
+    pub(super) mac: Option<String>,
+    /// The stored assignment of its interface on its tenant's network, also if its namespace is not
+    /// a tenant now.
+    pub(super) stored_for_tenant: Option<String>,
+}
+
 /// The request of an interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
+    /// UID of the pod. Empty if it has none.
     pub(crate) uid: Arc<str>,
     /// UID of the pod on its node, and so of the interface.
     pub(crate) kubelet_uid: Arc<str>,
     pub(crate) node: Arc<str>,
     /// Empty if any address will do.
-    pub(crate) addresses: Vec<IpAddr>,
+    pub(crate) addresses: Box<[IpAddr]>,
     /// `None` if the MAC address follows from the address.
-    pub(crate) mac: Option<String>,
+    pub(crate) mac: Option<Box<str>>,
 }
 
 impl InterfaceSpec {
@@ -64,54 +71,92 @@ impl InterfaceSpec {
         if pod.is_on_host || pod.has_ended {
             return None;
         }
-        let annotation = |name: &str| pod.annotations.get(name).map(|it| it.as_str().into());
-        Some(Self {
-            uid: pod.uid.clone(),
-            mirrored: pod.mirrored.clone(),
+        let uid = pod.uid.clone().unwrap_or_default();
+        let any_address = Request {
+            kubelet_uid: pod.mirrored.clone().unwrap_or_else(|| Arc::clone(&uid)),
+            uid,
             node,
-            addresses: annotation(ADDRESSES),
-            mac: annotation(MAC),
+            addresses: Box::default(),
+            mac: None,
+        };
+        let is_for_tenant = |key: &str| annotations::interface_of(key) == Some(TENANT_INTERFACE);
+        let for_tenant = pod.annotations.iter().find(|(key, _)| is_for_tenant(key));
+        let annotated = Annotated {
+            addresses: pod.annotations.get(ADDRESSES).cloned(),
+            mac: pod.annotations.get(MAC).cloned(),
+            stored_for_tenant: for_tenant.map(|(_, value)| value.clone()),
+        };
+        Some(Self {
+            any_address: Arc::new(any_address),
+            annotated: annotated.boxed(),
             shown: pod.addresses.first().copied(),
             workload: pod.workload().map(|it| workloads.share(it)),
-            stored_for_tenant: annotation(&annotations::allocation_of(TENANT_INTERFACE)),
         })
     }
 
-    pub(crate) fn uid(&self) -> Arc<str> {
-        self.uid.clone().unwrap_or_default()
+    /// Returns a secondary interface of the same pod. Empty `addresses` ask for any.
+    pub(super) fn secondary(&self, addresses: String, mac: Option<String>) -> Self {
+        let annotated = Annotated {
+            addresses: Some(addresses).filter(|it| !it.is_empty()),
+            mac,
+            stored_for_tenant: None,
+        };
+        Self {
+            any_address: Arc::clone(&self.any_address),
+            annotated: annotated.boxed(),
+            shown: None,
+            workload: self.workload.clone(),
+        }
+    }
+
+    /// UID of the pod. Empty if it has none.
+    pub(crate) fn uid(&self) -> &str {
+        &self.any_address.uid
+    }
+
+    pub(super) fn node(&self) -> &Arc<str> {
+        &self.any_address.node
+    }
+
+    pub(super) fn annotated(&self) -> &Annotated {
+        self.annotated.as_deref().unwrap_or(&NOT_ANNOTATED)
     }
 
     /// Returns whether a request came from this pod on this node.
     pub(crate) fn is_of(&self, request: &Request) -> bool {
-        let own = self.any_address();
+        let own = &self.any_address;
         (&own.node, &own.uid, &own.kubelet_uid)
             == (&request.node, &request.uid, &request.kubelet_uid)
     }
 
-    /// The request without the addresses that the pod asks for.
-    pub(crate) fn any_address(&self) -> Request {
-        let uid = self.uid();
-        Request {
-            kubelet_uid: self.mirrored.clone().unwrap_or_else(|| Arc::clone(&uid)),
-            uid,
-            node: Arc::clone(&self.node),
-            addresses: Vec::new(),
-            mac: None,
-        }
-    }
-
     pub(super) fn request(&self, interface: &InterfaceId) -> Result<Arc<Request>, Box<Diagnostic>> {
+        let Annotated { addresses, mac, .. } = self.annotated();
+        if addresses.is_none() && mac.is_none() {
+            return Ok(Arc::clone(&self.any_address));
+        }
         let refuse =
             |annotation: &str, message| interface.problem(annotations::field(annotation), message);
-        let addresses = self.addresses.as_deref().map(annotations::addresses);
-        let mac = self.mac.as_deref().map(annotations::mac);
+        let addresses = addresses.as_deref().map(annotations::addresses).transpose();
+        let addresses = addresses.map_err(|message| refuse(ADDRESSES, message))?;
+        let mac = mac.as_deref().map(annotations::mac).transpose();
+        let mac = mac.map_err(|message| refuse(MAC, message))?;
         Ok(Arc::new(Request {
-            addresses: addresses
-                .transpose()
-                .map_err(|message| refuse(ADDRESSES, message))?
-                .unwrap_or_default(),
-            mac: mac.transpose().map_err(|message| refuse(MAC, message))?,
-            ..self.any_address()
+            addresses: addresses.unwrap_or_default().into(),
+            mac: mac.map(Box::from),
+            ..Request::clone(&self.any_address)
         }))
     }
 }
+
+impl Annotated {
+    /// Returns `None` if all annotations are absent.
+    fn boxed(self) -> Option<Box<Self>> {
+        (self != NOT_ANNOTATED).then(|| Box::new(self))
+    }
+}
+
+static NOT_ANNOTATED: Annotated = Annotated {
+    addresses: None,
+    mac: None,
+    stored_for_tenant: None,
+};
