@@ -179,7 +179,7 @@ impl Rows {
             return false;
         };
         let known = port.external_ids.get(keys::NAMESPACE);
-        known.is_some_and(|known| *known == network.to_string())
+        known.is_some_and(|known| known == network.name())
     }
 
     fn replace(&mut self, mut new: Vec<(Uuid, Option<Row>)>) -> Vec<Delta> {

@@ -148,7 +148,8 @@ pub(crate) fn display_list(items: impl IntoIterator<Item: Display>) -> String {
 
 /// Returns the texts of the items, with a separator between them.
 pub(crate) fn joined(items: impl IntoIterator<Item: Display>, separator: &str) -> String {
-    let mut text = String::new();
+    // Most lists are one or two addresses.
+    let mut text = String::with_capacity(32);
     for (number, item) in items.into_iter().enumerate() {
         let separator = if number == 0 { "" } else { separator };
         let _ = write!(text, "{separator}{item}");

@@ -79,7 +79,7 @@ pub(crate) struct Assignment {
     /// The addresses with the lengths of their on-link networks.
     pub(crate) prefixed: Vec<String>,
     pub(crate) gateways: Vec<IpAddr>,
-    pub(crate) identity: Option<String>,
+    pub(crate) identity: Option<Identity>,
 }
 
 /// Why a port does not have the address that it should have.
@@ -320,7 +320,7 @@ impl Addresses {
             addresses: space.addresses(domain, held.place.index),
             prefixed: space.prefixed(domain, held.place),
             gateways: space.addresses(domain, held.place.gateway),
-            identity: held.identity.as_ref().map(|it| it.text(&port.network)),
+            identity: held.identity.clone(),
         })
     }
 

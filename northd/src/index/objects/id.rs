@@ -16,6 +16,7 @@
 //! Identifiers sort as their names do. Networks are set up and pods get their addresses in this
 //! order.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
@@ -201,6 +202,14 @@ impl NetworkId {
                 namespace: namespace.into(),
                 name: name.into(),
             },
+        }
+    }
+
+    /// The name of its switch.
+    pub(crate) fn name(&self) -> Cow<'_, str> {
+        match self {
+            Self::Namespace(namespace) => Cow::Borrowed(namespace),
+            Self::Tenant(_) | Self::Attachment { .. } => Cow::Owned(self.to_string()),
         }
     }
 

@@ -215,7 +215,7 @@ impl Groups {
     pub(super) fn update(&mut self, selector: SelectorId, pod: &PodId, cluster: &Cluster<'_>) {
         let first = GroupKey {
             selector,
-            router: Arc::from(""),
+            router: Arc::default(),
             port: None,
             within: None,
         };

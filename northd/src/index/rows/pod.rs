@@ -5,6 +5,7 @@
 //! router, and a second one on the tenant's, which also accepts the first one's addresses. These
 //! are the *shown* addresses, which Kubernetes has in the pod's status (`tenant.rs`).
 
+use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -20,7 +21,6 @@ use crate::index::objects::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_IN
 use crate::index::objects::interner::Interner;
 use crate::index::row::{Row, owned_texts, router_mac};
 use crate::index::settings::joined;
-use crate::index::workloads::identity::Digest;
 use crate::index::workloads::machines;
 
 /// The port of an interface, if it exists. The first port of a machine comes with DHCP options.
@@ -39,13 +39,16 @@ pub(super) fn port(
     let mut addresses = assignment.addresses;
     let shown = tenant::shown_addresses(port, cluster);
     addresses.extend(shown.iter().map(|(shown, _)| *shown));
-    let addresses = TextSet::from_iter([format!("{} {}", assignment.mac, joined(&addresses, " "))]);
+    let mut text = String::with_capacity(ADDRESSES_BYTES);
+    let _ = write!(text, "{} {}", assignment.mac, joined(&addresses, " "));
+    let addresses = TextSet::from_iter([text]);
     let name = match port.interface.name {
         None => Arc::clone(&port.interface.pod.name),
         Some(_) => port.interface.to_string().into(),
     };
-    let mut external_ids = vec![
-        (keys::NAMESPACE, texts.share(&port.network.to_string())),
+    let mut external_ids = Vec::with_capacity(EXTERNAL_IDS);
+    external_ids.extend([
+        (keys::NAMESPACE, texts.share(&port.network.name())),
         (keys::POD, name),
         (keys::UID, Arc::clone(&request.uid)),
         (keys::ADDRESSES, assignment.prefixed.join(" ").into()),
@@ -53,15 +56,21 @@ pub(super) fn port(
             keys::GATEWAYS,
             texts.share(&joined(&assignment.gateways, " ")),
         ),
-    ];
+    ]);
     // The identity is a hash of the labels that the pod had when it got its address. It never
     // changes, so the row is marked if the labels differ now.
     if let Some(identity) = &assignment.identity {
-        let labels = cluster.labels.of_pod(&port.interface.pod);
-        if labels.is_none_or(|it| Digest::of(it).identity(&port.network) != *identity) {
+        let text = identity.text(&port.network);
+        let is_same = cluster
+            .labels
+            .digest_of(&port.interface.pod)
+            .is_some_and(|now| {
+                identity.digest() == Some(now) || now.identity(&port.network) == text
+            });
+        if !is_same {
             external_ids.push((keys::RELABELLED, "true".into()));
         }
-        external_ids.push((keys::IDENTITY, texts.share(identity)));
+        external_ids.push((keys::IDENTITY, texts.share(&text)));
     }
     let interface = cluster.pods.interface(port);
     let workload = interface.and_then(|it| it.spec.workload.clone());
@@ -124,3 +133,8 @@ fn peers(host: &[IpAddr], dns: &[IpAddr]) -> [(&'static str, Arc<str>); 2] {
         (keys::ASKERS, list(host)),
     ]
 }
+
+/// Room for a MAC address, an IPv4 and an IPv6 address as text.
+const ADDRESSES_BYTES: usize = 80;
+/// Most keys in `external_ids` of a pod's port, without its owner.
+const EXTERNAL_IDS: usize = 9;

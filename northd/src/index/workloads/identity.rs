@@ -11,11 +11,12 @@
 //! would have to change at the same moment. The annotation holds the digest, so a user who edits it
 //! stays among the identities of the same network.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use weft_schema::keys;
 
-use super::labels::LabelSet;
 use crate::index::objects::id::NetworkId;
 use crate::index::row::Row;
 
@@ -24,14 +25,14 @@ use crate::index::row::Row;
 pub(crate) struct Digest(Uuid);
 
 impl Digest {
-    pub(crate) fn of(labels: &LabelSet) -> Self {
+    pub(crate) fn of(labels: &BTreeMap<String, String>) -> Self {
         let text = serde_json::to_vec(labels).unwrap_or_default();
         Self(Uuid::new_v5(&Uuid::nil(), &text))
     }
 
     /// The value of [`keys::IDENTITY`] for ports on a network.
     pub(crate) fn identity(self, network: &NetworkId) -> String {
-        let hash = Uuid::new_v5(&self.0, network.to_string().as_bytes());
+        let hash = Uuid::new_v5(&self.0, network.name().as_bytes());
         format!("{:012x}", hash.as_u128() >> 80)
     }
 }

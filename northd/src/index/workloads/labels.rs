@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use self::namespace::Namespace;
+use super::identity::Digest;
 use crate::index::objects::id::PodId;
 
 pub(crate) use self::selector::{LabelSelector, LabelSet, PodSelector};
@@ -113,6 +114,11 @@ impl Labels {
     /// The labels of a pod.
     pub(crate) fn of_pod(&self, pod: &PodId) -> Option<&LabelSet> {
         self.namespaces.get(&pod.namespace)?.labels_of(pod)
+    }
+
+    /// The hash of a pod's labels.
+    pub(crate) fn digest_of(&self, pod: &PodId) -> Option<Digest> {
+        self.namespaces.get(&pod.namespace)?.digest_of(pod)
     }
 
     /// Returns the stored copy of a pod's ID.

@@ -22,7 +22,7 @@ pub(crate) fn of(pod: &ObjectMeta) -> Option<String> {
         (kind, _) => (kind, owner.name.as_str()),
     };
     let fits = |text: &str| (1..=NAME_MAX).contains(&text.len()) && !text.contains('/');
-    (fits(kind) && fits(name)).then(|| format!("{kind}/{name}"))
+    (fits(kind) && fits(name)).then(|| [kind, name].join("/"))
 }
 
 const TEMPLATE_HASH: &str = "pod-template-hash";

@@ -28,7 +28,7 @@ use crate::index::objects::annotations::{self, ADDRESSES, MAC};
 use crate::index::objects::id::PortId;
 use crate::index::settings::display_list;
 use crate::index::topology::hosts::Hosts;
-use crate::index::workloads::identity::{Digest, Identity};
+use crate::index::workloads::identity::Identity;
 use crate::index::workloads::labels::Labels;
 use crate::index::workloads::pods::{Interface, Pods, Request};
 
@@ -150,7 +150,7 @@ impl Addresses {
             // packets carry no identity.
             (None, _) if place.block_length.is_none() || pods.is_tenant(&pod.namespace) => None,
             (None, _) if port.interface.name.is_some() => None,
-            (None, _) => labels.of_pod(pod).map(Digest::of).map(Identity::OfLabels),
+            (None, _) => labels.digest_of(pod).map(Identity::OfLabels),
         };
         let held = Held {
             request,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::SelectorId;
 use super::selector::{Anchor, LabelSelector, LabelSet};
 use crate::index::objects::id::PodId;
+use crate::index::workloads::identity::Digest;
 
 #[derive(Debug, Default)]
 pub(super) struct Namespace {
@@ -23,8 +24,9 @@ pub(super) struct Namespace {
 }
 
 /// Pods with equal labels.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Group {
+    digest: Digest,
     pods: BTreeSet<PodId>,
     /// Selectors that match the labels.
     selectors: BTreeSet<SelectorId>,
@@ -53,10 +55,17 @@ impl Namespace {
         self.pods.get(pod).map(Arc::as_ref)
     }
 
+    pub(super) fn digest_of(&self, pod: &PodId) -> Option<Digest> {
+        Some(self.group_of(pod)?.digest)
+    }
+
     /// Selectors that match a pod.
     pub(super) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
-        let group = self.pods.get(pod).and_then(|it| self.groups.get(it));
-        group.map_or(super::NONE, |it| &it.selectors)
+        self.group_of(pod).map_or(super::NONE, |it| &it.selectors)
+    }
+
+    fn group_of(&self, pod: &PodId) -> Option<&Group> {
+        self.groups.get(self.pods.get(pod)?)
     }
 
     /// Adds a pod that is not there yet. `matches` compares a selector with the pod's labels.
@@ -73,6 +82,7 @@ impl Namespace {
             let candidates = Anchor::of(&labels).flat_map(|it| self.selectors.range(under(it)));
             let selectors = candidates.map(|(_, id)| *id).filter(matches);
             let group = Group {
+                digest: Digest::of(&labels),
                 pods: BTreeSet::new(),
                 selectors: selectors.collect(),
             };
