@@ -31,7 +31,7 @@ impl Index {
         };
         let pods = self.labels.pods_in(namespace);
         let nearest = pods.min_by_key(|(pod, has)| Reverse((shared(has), pod.starts_with(name))));
-        let wanted = selected(selector);
+        let wanted = selected(&selector);
         let none = format!("It selects {wanted}, which no pod in {namespace} has.");
         Some(match nearest {
             Some((pod, has)) if shared(has) == selector.len() => format!(

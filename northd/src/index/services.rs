@@ -69,7 +69,7 @@ use super::objects::protocol::Protocol;
 use super::problems::{Problems, Subject};
 use super::settings::Settings;
 use super::topology::networks::NetworkChanges;
-use super::workloads::labels::{LabelSelector, Labels, PodSelector, SelectorId};
+use super::workloads::labels::{LabelSelector, LabelSet, Labels, PodSelector, SelectorId};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 pub use self::ingress::{INGRESS, LOAD_BALANCER_CLASS};
@@ -82,7 +82,8 @@ pub use self::spec::written_source_ranges;
 #[derive(Debug)]
 pub(crate) struct Services {
     settings: Arc<Settings>,
-    entries: BTreeMap<ServiceId, Entry>,
+    /// In boxes, because the tree's nodes are half empty.
+    entries: BTreeMap<ServiceId, Box<Entry>>,
     /// The pools in force, in the order in which Services try them.
     pools: Vec<Arc<Pool>>,
     /// The objects of the Services that may use a pool. They are parsed again when pools change.
@@ -460,9 +461,9 @@ impl Services {
 
     /// Returns the selector of a Service. The outer `None` means that the Service does not exist,
     /// and the inner one that it has no virtual address.
-    pub(crate) fn selector_of(&self, id: &ServiceId) -> Option<Option<&BTreeMap<String, String>>> {
+    pub(crate) fn selector_of(&self, id: &ServiceId) -> Option<Option<LabelSet>> {
         let spec = self.entries.get(id)?.spec.as_ref();
-        Some(spec.map(|spec| &spec.selector))
+        Some(spec.map(Spec::selector))
     }
 
     /// Names of all Services.
@@ -516,10 +517,9 @@ impl Services {
         let Some(entry) = self.entries.get_mut(id) else {
             return;
         };
-        let selector = spec.as_ref().map(|spec| &spec.selector);
-        let selector = selector.filter(|it| self.settings.derives_endpoints && !it.is_empty());
-        let now = selector.map(|selector| {
-            let selector = LabelSelector::all_of(selector);
+        let selects = |it: &&Spec| self.settings.derives_endpoints && !it.selector.is_empty();
+        let now = spec.as_ref().filter(selects).map(|spec| {
+            let selector = LabelSelector::all_of(&spec.selector());
             labels.select(PodSelector::within(&id.namespace, selector))
         });
         entry.spec = spec;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, PortNumbers};
 use super::spec::Target;
 use crate::index::objects::object::Pod;
 use crate::index::objects::protocol::Protocol;
@@ -21,7 +21,7 @@ pub(crate) struct Backend {
     /// Addresses in its status.
     pub(crate) addresses: Vec<IpAddr>,
     /// The numbers of its named container ports, by name and protocol.
-    ports: BTreeMap<(String, Protocol), u16>,
+    ports: PortNumbers,
     is_ready: bool,
     is_terminating: bool,
 }
@@ -41,7 +41,7 @@ impl Backend {
             node,
             is_on_host: pod.is_on_host,
             addresses: pod.addresses.clone(),
-            ports,
+            ports: ports.into(),
             is_ready: pod.is_ready,
             is_terminating: pod.is_terminating,
         })
@@ -52,7 +52,7 @@ impl Backend {
     pub(crate) fn target(&self, protocol: Protocol, target: &Target) -> Option<u16> {
         match target {
             Target::Number(number) => Some(*number),
-            Target::Name(name) => self.ports.get(&(name.clone(), protocol)).copied(),
+            Target::Name(name) => self.ports.get(name, protocol),
         }
     }
 

@@ -56,7 +56,7 @@ pub(super) enum Origin {
 
 /// The sort key of a claimant: origin, creation time as sortable text, and name. The lowest key
 /// holds the claim.
-pub(super) type Rank = (Origin, Option<String>, ServiceId);
+pub(super) type Rank = (Origin, Option<Arc<str>>, ServiceId);
 
 /// The claims of all Services, indexed by claim and by Service.
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ impl Claims {
     pub(super) fn set(
         &mut self,
         service: &ServiceId,
-        created: Option<&String>,
+        created: Option<&Arc<str>>,
         claims: BTreeMap<Claim, Origin>,
     ) -> BTreeSet<ServiceId> {
         let now: Vec<(Claim, Rank)> = claims

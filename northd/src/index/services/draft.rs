@@ -31,7 +31,7 @@ use std::sync::Arc;
 use self::vip::Vip;
 use super::announce::Wish;
 use super::claim::Claim;
-use super::endpoint::{self, Endpoints};
+use super::endpoint::{self, Endpoints, Hints};
 use super::rows::GroupedRow;
 use super::spec::{Distribution, Family, Policy, Port, Spec};
 use super::{Backend, Entry, Services};
@@ -202,12 +202,10 @@ impl<'a> Draft<'a> {
             let mut endpoint = backend.endpoint(self.spec.publishes_not_ready);
             let node = self.cluster.hosts.nodes().get(&backend.node);
             let zone = node.and_then(|node| node.zone.clone());
-            if self.spec.distribution != Distribution::Even {
-                endpoint.for_zones.extend(zone);
-            }
-            if self.spec.distribution == Distribution::SameNode {
-                endpoint.for_nodes.insert(Arc::clone(&backend.node));
-            }
+            let zone = zone.filter(|_| self.spec.distribution != Distribution::Even);
+            let is_for_node = self.spec.distribution == Distribution::SameNode;
+            let node = is_for_node.then(|| Arc::clone(&backend.node));
+            endpoint.hints = Hints::new(zone.into_iter().collect(), node.into_iter().collect());
             for address in addresses {
                 endpoint::add(&mut endpoints, (*address, target), endpoint.clone());
             }

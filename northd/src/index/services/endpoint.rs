@@ -12,6 +12,7 @@ use std::sync::Arc;
 use weft_schema::service::Placement;
 
 use super::spec::Family;
+use crate::index::objects::protocol::Protocol;
 
 /// An endpoint of one port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,10 +23,64 @@ pub(crate) struct Endpoint {
     pub(crate) node: Option<Arc<str>>,
     /// Name of the pod, if an EndpointSlice has it.
     pub(crate) pod: Option<Arc<str>>,
-    /// Topology hint: the zones that should use this endpoint. Empty without a hint.
-    pub(crate) for_zones: BTreeSet<Arc<str>>,
-    /// Topology hint: the nodes that should use this endpoint. Empty without a hint.
-    pub(crate) for_nodes: BTreeSet<Arc<str>>,
+    /// `None` without any hint.
+    pub(crate) hints: Option<Arc<Hints>>,
+}
+
+/// The topology hints of an endpoint.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Hints {
+    /// The zones that should use the endpoint. Empty without such a hint.
+    zones: BTreeSet<Arc<str>>,
+    /// The nodes that should use the endpoint. Empty without such a hint.
+    nodes: BTreeSet<Arc<str>>,
+}
+
+/// Port numbers by the name and protocol of the port.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct PortNumbers(
+    /// Sorted. Most have one entry, and a tree would reserve room for eleven.
+    Box<[((String, Protocol), u16)]>,
+);
+
+impl Endpoint {
+    fn for_zones(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.hints.iter().flat_map(|it| &it.zones)
+    }
+
+    fn for_nodes(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.hints.iter().flat_map(|it| &it.nodes)
+    }
+}
+
+impl Hints {
+    /// Returns `None` if both sets are empty.
+    pub(super) fn new(zones: BTreeSet<Arc<str>>, nodes: BTreeSet<Arc<str>>) -> Option<Arc<Self>> {
+        let has_any = !zones.is_empty() || !nodes.is_empty();
+        has_any.then(|| Arc::new(Self { zones, nodes }))
+    }
+}
+
+impl PortNumbers {
+    pub(super) fn get(&self, name: &str, protocol: Protocol) -> Option<u16> {
+        let wanted = (name, protocol);
+        let at =
+            (self.0).binary_search_by(|((name, protocol), _)| (&**name, *protocol).cmp(&wanted));
+        self.0.get(at.ok()?).map(|(_, number)| *number)
+    }
+
+    /// Returns the name and protocol of each port, ascending.
+    pub(super) fn names(&self) -> impl Iterator<Item = &(String, Protocol)> {
+        self.0.iter().map(|(name, _)| name)
+    }
+}
+
+impl From<BTreeMap<(String, Protocol), u16>> for PortNumbers {
+    fn from(ports: BTreeMap<(String, Protocol), u16>) -> Self {
+        let mut sorted = Vec::with_capacity(ports.len());
+        sorted.extend(ports);
+        Self(sorted.into())
+    }
 }
 
 /// The endpoints of one port, by address and port number.
@@ -108,14 +163,18 @@ pub(crate) fn hints<'a>(
     for family in families {
         let all = endpoints.clone().flat_map(|it| of_family(it, *family));
         let ready = all.filter(|(_, endpoint)| endpoint.is_ready);
-        let has_zones = ready.clone().all(|(_, ready)| !ready.for_zones.is_empty());
-        let has_nodes = ready.clone().all(|(_, ready)| !ready.for_nodes.is_empty());
+        let has_zones = ready
+            .clone()
+            .all(|(_, ready)| ready.for_zones().next().is_some());
+        let has_nodes = ready
+            .clone()
+            .all(|(_, ready)| ready.for_nodes().next().is_some());
         for ((address, _), endpoint) in ready {
-            for zone in endpoint.for_zones.iter().filter(|_| has_zones) {
+            for zone in endpoint.for_zones().filter(|_| has_zones) {
                 let list = placement.zones.entry(zone.to_string()).or_default();
                 list.insert(*address);
             }
-            for node in endpoint.for_nodes.iter().filter(|_| has_nodes) {
+            for node in endpoint.for_nodes().filter(|_| has_nodes) {
                 let list = placement.nodes.entry(node.to_string()).or_default();
                 list.insert(*address);
             }

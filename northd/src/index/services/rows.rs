@@ -53,8 +53,8 @@ pub(super) type GroupedRow = (LoadBalancer, BTreeSet<GroupId>);
 /// The rows of all Services, and the members of each group.
 #[derive(Debug, Default)]
 pub(crate) struct ServiceRows {
-    /// The groups that each row of a Service is in.
-    of: BTreeMap<ServiceId, BTreeMap<Uuid, BTreeSet<GroupId>>>,
+    /// The rows of each Service, once for each group that they are in. Every row is in a group.
+    of: BTreeMap<ServiceId, Vec<(Uuid, GroupId)>>,
     members: BTreeMap<GroupId, BTreeSet<Uuid>>,
     /// Rows that changed since [`ServiceRows::take_changed`].
     changed: BTreeMap<Uuid, Option<Row>>,
@@ -95,17 +95,16 @@ impl ServiceRows {
 
     /// Replaces the rows of a Service.
     pub(super) fn replace(&mut self, service: &ServiceId, rows: Vec<GroupedRow>) {
-        let now = rows.iter().map(|(row, groups)| (row.uuid, groups.clone()));
-        let now: BTreeMap<Uuid, BTreeSet<GroupId>> = now.collect();
-        for (uuid, groups) in self.of.remove(service).unwrap_or_default() {
-            let stays = now.get(&uuid);
-            if stays.is_none() {
-                self.changed.insert(uuid, None);
-            }
-            for group in groups {
-                if !stays.is_some_and(|groups| groups.contains(&group)) {
-                    self.leave(group, uuid);
-                }
+        let now = rows
+            .iter()
+            .flat_map(|(row, groups)| groups.iter().map(|it| (row.uuid, it.clone())));
+        let mut now = Vec::from_iter(now);
+        now.shrink_to_fit();
+        for member in self.of.remove(service).unwrap_or_default() {
+            // The loop below replaces this entry if the row stays.
+            self.changed.insert(member.0, None);
+            if !now.contains(&member) {
+                self.leave(member.1, member.0);
             }
         }
         if !now.is_empty() {

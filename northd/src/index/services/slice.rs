@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use k8s_openapi::api::discovery::v1 as discovery;
 
-use super::endpoint::{self, Endpoint, Endpoints};
+use super::endpoint::{self, Endpoint, Endpoints, Hints, PortNumbers};
 use super::spec::{Family, Port, is_of_a_host};
 use crate::index::objects::id::ServiceId;
+use crate::index::objects::interner::Interner;
 use crate::index::objects::object::namespace_of;
 use crate::index::objects::protocol::{Protocol, port_number};
 
@@ -20,8 +21,10 @@ use crate::index::objects::protocol::{Protocol, port_number};
 pub(super) struct Slices {
     /// By namespace and name.
     slices: BTreeMap<(Arc<str>, Arc<str>), Slice>,
-    /// Names of each Service's EndpointSlices, which are in its namespace.
-    of: BTreeMap<ServiceId, BTreeSet<Arc<str>>>,
+    /// Each Service with the name of each of its EndpointSlices, which are in its namespace.
+    of: BTreeSet<(ServiceId, Arc<str>)>,
+    /// The namespaces of slices, and the nodes of their endpoints.
+    names: Interner<str>,
 }
 
 /// An EndpointSlice.
@@ -32,7 +35,7 @@ pub(super) struct Slice {
     /// True if Kubernetes derives it from the Service's selector and ports.
     is_derived: bool,
     /// The port number on the endpoints, by the name and protocol of the Service's port.
-    ports: BTreeMap<(String, Protocol), u16>,
+    ports: PortNumbers,
     endpoints: Vec<(IpAddr, Endpoint)>,
     /// The path of each invalid field, with the message for the user.
     pub(super) problems: Vec<(String, String)>,
@@ -46,8 +49,11 @@ impl Slices {
             return Vec::new();
         };
         let namespace = namespace_of(metadata);
-        let read = Slice::of(slice);
-        let key = (namespace.into(), name.into());
+        let read = Slice::of(slice, &mut self.names);
+        let own_name = read
+            .as_ref()
+            .map_or_else(|| name.into(), |it| Arc::clone(&it.name));
+        let key = (self.names.share(namespace), own_name);
         if read.is_some() && self.slices.get(&key) == read.as_ref() {
             return Vec::new();
         }
@@ -57,8 +63,7 @@ impl Slices {
                 namespace: Arc::clone(&key.0),
                 name: Arc::clone(&read.service),
             };
-            let slices = self.of.entry(service.clone()).or_default();
-            slices.insert(Arc::clone(&key.1));
+            self.of.insert((service.clone(), Arc::clone(&key.1)));
             self.slices.insert(key, read);
             services.push(service);
         }
@@ -73,12 +78,7 @@ impl Slices {
             namespace: key.0,
             name: slice.service,
         };
-        if let Some(slices) = self.of.get_mut(&service) {
-            slices.remove(&key.1);
-            if slices.is_empty() {
-                self.of.remove(&service);
-            }
-        }
+        self.of.remove(&(service.clone(), key.1));
         Some(service)
     }
 
@@ -89,8 +89,9 @@ impl Slices {
 
     /// The EndpointSlices of a Service, by name.
     pub(super) fn of(&self, service: &ServiceId) -> impl Iterator<Item = &Slice> {
-        let names = self.of.get(service).into_iter().flatten();
-        let keys = names.map(|name| (Arc::clone(&service.namespace), Arc::clone(name)));
+        let names = self.of.range((service.clone(), Arc::default())..);
+        let names = names.take_while(move |(it, _)| it == service);
+        let keys = names.map(|(_, name)| (Arc::clone(&service.namespace), Arc::clone(name)));
         keys.filter_map(|key| self.slices.get(&key))
     }
 
@@ -110,7 +111,7 @@ impl Slices {
 
 impl Slice {
     /// Reads an EndpointSlice; `None` if it belongs to no Service.
-    pub(super) fn of(slice: &discovery::EndpointSlice) -> Option<Self> {
+    fn of(slice: &discovery::EndpointSlice, names: &mut Interner<str>) -> Option<Self> {
         let labels = slice.metadata.labels.as_ref()?;
         let service: Arc<str> = labels.get(SERVICE_NAME)?.as_str().into();
         let name = slice.metadata.name.as_deref().unwrap_or_default();
@@ -120,7 +121,7 @@ impl Slice {
                 .get(MANAGED_BY)
                 .is_some_and(|it| it == "endpointslice-controller.k8s.io"),
             service,
-            ports: BTreeMap::new(),
+            ports: PortNumbers::default(),
             endpoints: Vec::new(),
             problems: Vec::new(),
         };
@@ -134,12 +135,13 @@ impl Slice {
                 return Some(read);
             }
         };
+        let mut ports = BTreeMap::new();
         for (number, port) in slice.ports.iter().flatten().enumerate() {
             let protocol = Protocol::read(port.protocol.as_deref());
             match (protocol, port.port.and_then(port_number)) {
                 (Some(protocol), Some(number)) => {
                     let name = port.name.clone().unwrap_or_default();
-                    read.ports.insert((name, protocol), number);
+                    ports.insert((name, protocol), number);
                 }
                 _ => {
                     let message = "is not a port from 1 to 65535 of TCP, UDP or SCTP";
@@ -148,8 +150,10 @@ impl Slice {
                 }
             }
         }
+        read.ports = ports.into();
+        read.endpoints.reserve_exact(slice.endpoints.len());
         for (number, endpoint) in slice.endpoints.iter().enumerate() {
-            let read_endpoint = read_endpoint(endpoint);
+            let read_endpoint = read_endpoint(endpoint, names);
             // The API gives further addresses no meaning, and kube-proxy ignores them.
             if let Some(text) = endpoint.addresses.first() {
                 let message = match text.parse::<IpAddr>() {
@@ -177,7 +181,7 @@ impl Slice {
     /// slice that Kubernetes derives has no such problems, because a mismatch only means that it
     /// has not been updated yet.
     pub(super) fn unused_ports(&self, ports: &[Port]) -> impl Iterator<Item = (String, String)> {
-        let own = self.ports.keys().filter(|_| !self.is_derived);
+        let own = self.ports.names().filter(|_| !self.is_derived);
         let unused = own.filter(|(name, protocol)| {
             !ports
                 .iter()
@@ -193,18 +197,18 @@ let message = format!("the name \"{name}\" fits no {protocol} port of the Servic
     /// Adds this slice's endpoints for the Service's port with this name and protocol, if it has
     /// that port.
     pub(super) fn add_to(&self, endpoints: &mut Endpoints, name: &str, protocol: Protocol) {
-        let Some(number) = self.ports.get(&(name.to_owned(), protocol)) else {
+        let Some(number) = self.ports.get(name, protocol) else {
             return;
         };
         for (address, endpoint) in &self.endpoints {
-            endpoint::add(endpoints, (*address, *number), endpoint.clone());
+            endpoint::add(endpoints, (*address, number), endpoint.clone());
         }
     }
 }
 
 /// Reads an endpoint. Without conditions it is ready, serves, and is not terminating,
 /// as the API defines it.
-fn read_endpoint(endpoint: &discovery::Endpoint) -> Endpoint {
+fn read_endpoint(endpoint: &discovery::Endpoint, names: &mut Interner<str>) -> Endpoint {
     let conditions = endpoint.conditions.as_ref();
     let ready = conditions.and_then(|all| all.ready).unwrap_or(true);
     let serving = conditions.and_then(|all| all.serving).unwrap_or(true);
@@ -218,10 +222,12 @@ fn read_endpoint(endpoint: &discovery::Endpoint) -> Endpoint {
     Endpoint {
         is_ready: ready,
         is_last_resort: terminating && serving,
-        node: endpoint.node_name.as_deref().map(Arc::from),
+        node: endpoint.node_name.as_deref().map(|it| names.share(it)),
         pod: pod.map(Arc::from),
-        for_zones: zones.map(|zone| zone.name.as_str().into()).collect(),
-        for_nodes: nodes.map(|node| node.name.as_str().into()).collect(),
+        hints: Hints::new(
+            zones.map(|zone| zone.name.as_str().into()).collect(),
+            nodes.map(|node| node.name.as_str().into()).collect(),
+        ),
     }
 }
 

@@ -10,7 +10,7 @@ mod read;
 mod reading;
 mod source_ranges;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -29,8 +29,9 @@ pub use self::source_ranges::written_source_ranges;
 pub(crate) struct Spec {
     /// Creation time, as text that sorts by time. If two Services have equally strong claims to an
     /// address or port, the older one wins.
-    pub(crate) created: Option<String>,
-    pub(crate) selector: BTreeMap<String, String>,
+    pub(crate) created: Option<Arc<str>>,
+    /// Keys and values of `spec.selector`, ascending. A tree would reserve room for eleven.
+    pub(crate) selector: Box<[(String, String)]>,
     /// The families of its virtual addresses, starting with the primary one.
     pub(crate) families: Vec<Family>,
     /// Cluster addresses that it names.
@@ -74,6 +75,11 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
+    /// Returns the labels that it selects.
+    pub(crate) fn selector(&self) -> LabelSet {
+        self.selector.iter().cloned().collect()
+    }
+
     /// Returns its families that none of these addresses has.
     pub(crate) fn families_without(&self, addresses: &[IpAddr]) -> Vec<Family> {
         without(&self.families, addresses)

@@ -60,6 +60,7 @@ pub(crate) fn read(
     let mut cluster = reading.cluster_addresses(spec);
     let families = reading.families(spec, &cluster, cluster_families);
     cluster.retain(|it| reading.fits(it, &families));
+    cluster.shrink_to_fit();
     let mut external = reading.external_ips(spec);
     let balancer = match kind {
         "LoadBalancer" => reading.balancer(spec),
@@ -75,9 +76,12 @@ pub(crate) fn read(
     let has_node_ports = kind == "NodePort"
         || kind == "LoadBalancer" && spec.allocate_load_balancer_node_ports != Some(false);
     let created = service.metadata.creation_timestamp.as_ref();
+    let selector = spec.selector.iter().flatten();
     let read = Spec {
-        created: created.map(|time| time.0.to_string()),
-        selector: spec.selector.clone().unwrap_or_default(),
+        created: created.map(|time| time.0.to_string().into()),
+        selector: selector
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect(),
         given: match kind {
             "LoadBalancer" => Ingress::of(service).all_of_others(),
             _ => Default::default(),
@@ -237,7 +241,7 @@ impl Reading<'_> {
     }
 
     fn ports(&mut self, spec: &core::ServiceSpec, kind: &str, has_node_ports: bool) -> Vec<Port> {
-        let mut ports: Vec<Port> = Vec::new();
+        let mut ports = Vec::with_capacity(spec.ports.as_ref().map_or(0, Vec::len));
         let mut seen = BTreeSet::new();
         let mut node_ports = BTreeSet::new();
         for (number, port) in spec.ports.iter().flatten().enumerate() {
