@@ -223,10 +223,9 @@ impl Index {
     /// Removes the objects of a kind that are not among these. `kind` is an
     /// [`ObjectRef::full_kind`].
     pub fn retain(&mut self, kind: &str, keep: &BTreeSet<ObjectRef>) {
-        for reference in self.references() {
-            if reference.full_kind() == kind && !keep.contains(&reference) {
-                self.delete(&reference);
-            }
+        let gone = self.references_of(kind).filter(|it| !keep.contains(it));
+        for reference in Vec::from_iter(gone) {
+            self.delete(&reference);
         }
     }
 

@@ -44,8 +44,9 @@ impl Change {
 pub(super) struct Listing {
     /// Kinds that were never listed completely, and have to be.
     unknown: BTreeSet<&'static str>,
-    /// Objects of the current list of each kind.
-    seen: BTreeMap<&'static str, BTreeSet<ObjectRef>>,
+    /// Objects of the current list of each kind. `None` if the index had no object of the kind when
+    /// the list started, so that none can be missing from it.
+    seen: BTreeMap<&'static str, Option<BTreeSet<ObjectRef>>>,
 }
 
 impl Listing {
@@ -70,23 +71,63 @@ impl Listing {
     pub(super) fn apply(&mut self, index: &mut Index, change: Change) {
         match change {
             Change::Listing(kind) => {
-                self.seen.insert(kind, BTreeSet::new());
+                let has_objects = index.references_of(kind).next().is_some();
+                self.seen.insert(kind, has_objects.then(BTreeSet::new));
             }
             Change::Listed(object) => {
-                let reference = object.reference();
-                if let Some(seen) = self.seen.get_mut(&*reference.full_kind()) {
-                    seen.insert(reference);
+                if self.seen.values().any(Option::is_some) {
+                    let reference = object.reference();
+                    if let Some(Some(seen)) = self.seen.get_mut(&*reference.full_kind()) {
+                        seen.insert(reference);
+                    }
                 }
                 index.apply_resource(object);
             }
             Change::Complete(kind) => {
                 if let Some(seen) = self.seen.remove(kind) {
-                    index.retain(kind, &seen);
+                    if let Some(seen) = seen {
+                        index.retain(kind, &seen);
+                    }
                     self.unknown.remove(kind);
                 }
             }
             Change::Applied(object) => index.apply_resource(object),
             Change::Deleted(object) => index.delete(&object),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::{Config, Pod};
+
+    #[test]
+    fn a_list_removes_the_objects_of_a_complete_or_interrupted_list_that_it_lacks() {
+        let mut index = Index::new(Config::default()).unwrap();
+        let mut listing = Listing::new(["Pod"]);
+        for (listed, is_complete, expected) in [
+            (&["a", "b"][..], false, &["a", "b"][..]),
+            (&["b", "c"], true, &["b", "c"]),
+            (&[], true, &[]),
+            (&["d"], true, &["d"]),
+            (&["e"], true, &["e"]),
+        ] {
+            listing.apply(&mut index, Change::Listing("Pod"));
+            for name in listed {
+                let pod = Pod {
+                    name: (*name).into(),
+                    ..Pod::default()
+                };
+                listing.apply(&mut index, Change::Listed(Resource::pod(pod)));
+            }
+            assert!(listing.is_listing("Pod"));
+            if is_complete {
+                listing.apply(&mut index, Change::Complete("Pod"));
+            }
+            let names = Vec::from_iter(index.references().into_iter().map(|it| it.name));
+            assert_eq!(names, expected);
+            assert_eq!(listing.is_complete(), is_complete);
         }
     }
 }

@@ -208,22 +208,40 @@ impl Index {
 
     /// Lists all stored objects, so that a caller can delete those that no longer exist.
     pub(crate) fn references(&self) -> Vec<ObjectRef> {
-        // A Namespace is listed as the source of its network. If it has a router of its own, it
-        // also has a `Tenant` network, which would list it twice.
-        let networks = self.networks.declared();
-        let networks = networks.filter(|it| !matches!(it, NetworkId::Tenant(_)));
+        let pods = self.pod_references();
+        pods.chain(self.other_references()).collect()
+    }
+
+    /// Lists the stored objects with this [`ObjectRef::full_kind`].
+    pub(crate) fn references_of(&self, kind: &str) -> impl Iterator<Item = ObjectRef> {
+        // Most objects are pods, so the lists of other kinds do not visit them.
+        let pods = (kind == "Pod").then(|| self.pod_references());
+        let others = self.other_references();
+        let others = others.filter(move |it| it.full_kind() == kind);
+        pods.into_iter().flatten().chain(others)
+    }
+
+    fn pod_references(&self) -> impl Iterator<Item = ObjectRef> {
         // Only stand-in pods have `attached` launchers. They are no objects, but the launchers are.
         let pods = self.labels.pods();
         let pods = pods.filter(|it| self.machines.attached(it).is_none());
         let pods = pods.chain(self.machines.launchers().cloned());
-        let pods = pods.map(|it| ObjectRef::pod(&it.namespace, &it.name));
+        pods.map(|it| ObjectRef::pod(&it.namespace, &it.name))
+    }
+
+    fn other_references(&self) -> impl Iterator<Item = ObjectRef> {
+        // A Namespace is listed as the source of its network. If it has a router of its own, it
+        // also has a `Tenant` network, which would list it twice.
+        let networks = self.networks.declared();
+        let networks = networks.filter(|it| !matches!(it, NetworkId::Tenant(_)));
         let services = self.services.names();
         let services = services.map(|it| ObjectRef::service(&it.namespace, &it.name));
         let slices = self.services.slice_names();
         let slices = slices.map(|(namespace, name)| ObjectRef::endpoint_slice(namespace, name));
         let policies = self.policies.names().map(PolicyId::reference);
         let nodes = self.hosts.nodes().keys().map(|node| ObjectRef::node(node));
-        pods.chain(networks.map(NetworkId::source))
+        networks
+            .map(NetworkId::source)
             .chain(services)
             .chain(slices)
             .chain(policies)
@@ -233,6 +251,5 @@ impl Index {
             .chain(self.egress.references())
             .chain(self.guests.references().cloned())
             .chain(self.problems.foreign().cloned())
-            .collect()
     }
 }
