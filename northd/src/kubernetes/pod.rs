@@ -4,10 +4,12 @@
 //! would take longer than everything else that northd does with a pod.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
-use serde::Deserialize;
+use serde::de::Visitor;
+use serde::{Deserialize, Deserializer};
 
 /// A pod in which all other fields are empty.
 #[derive(Clone, Debug, Deserialize)]
@@ -62,8 +64,40 @@ struct Status {
 #[derive(Deserialize)]
 struct Condition {
     #[serde(rename = "type")]
-    kind: Option<String>,
-    status: Option<String>,
+    kind: Option<Word>,
+    status: Option<Word>,
+}
+
+/// A text in a condition. weft reads only two values, so no text is copied.
+#[derive(Clone, Copy, PartialEq)]
+enum Word {
+    Ready,
+    True,
+    Other,
+}
+
+impl<'de> Deserialize<'de> for Word {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Text;
+
+        impl Visitor<'_> for Text {
+            type Value = Word;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a string")
+            }
+
+            fn visit_str<E>(self, text: &str) -> Result<Word, E> {
+                Ok(match text {
+                    "Ready" => Word::Ready,
+                    "True" => Word::True,
+                    _ => Word::Other,
+                })
+            }
+        }
+
+        deserializer.deserialize_string(Text)
+    }
 }
 
 impl From<Fields> for SparsePod {
@@ -92,7 +126,7 @@ impl From<Fields> for SparsePod {
             status: fields.status.map(|status| core::PodStatus {
                 phase: status.phase,
                 pod_ips: status.pod_ips,
-                conditions: Some(conditions(status.conditions)),
+                conditions: readiness(status.conditions).map(|it| vec![it]),
                 ..core::PodStatus::default()
             }),
         })
@@ -108,13 +142,15 @@ fn containers(all: Option<Vec<Container>>) -> Vec<core::Container> {
     all.into_iter().flatten().map(container).collect()
 }
 
-fn conditions(all: Option<Vec<Condition>>) -> Vec<core::PodCondition> {
-    let condition = |it: Condition| core::PodCondition {
-        type_: it.kind.unwrap_or_default(),
-        status: it.status.unwrap_or_default(),
+/// Returns the condition `Ready`. Any status but `True` becomes `False`.
+fn readiness(all: Option<Vec<Condition>>) -> Option<core::PodCondition> {
+    let ready = all?.into_iter().find(|it| it.kind == Some(Word::Ready))?;
+    let is_true = ready.status == Some(Word::True);
+    Some(core::PodCondition {
+        type_: "Ready".to_owned(),
+        status: if is_true { "True" } else { "False" }.to_owned(),
         ..core::PodCondition::default()
-    };
-    all.into_iter().flatten().map(condition).collect()
+    })
 }
 
 impl k8s_openapi::Resource for SparsePod {
@@ -171,7 +207,11 @@ mod tests {
             },
         });
         let empty = json!({"metadata": {}, "spec": {"containers": null}, "status": null});
-        for json in [complete, empty] {
+        let conditions = |status: &str| {
+            let all = json!([{"type": "Initialized", "status": "True"}, {"type": "Ready", "status": status}]);
+            json!({"metadata": {}, "status": {"conditions": all}})
+        };
+        for json in [complete, empty, conditions("True"), conditions("Unknown")] {
             let whole = core::Pod::deserialize(&json).unwrap();
             let SparsePod(sparse) = SparsePod::deserialize(&json).unwrap();
             assert_eq!(
