@@ -42,8 +42,8 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [1_960, 116]),
-        ("rows", [790, 38]),
+        ("northd", [1_670, 101]),
+        ("rows", [765, 34]),
         ("observer", [1_240, 12]),
         ("compiler", [8_200, 272]),
         ("ledgers", [200, 1]),
