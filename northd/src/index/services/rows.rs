@@ -99,11 +99,12 @@ impl ServiceRows {
             .iter()
             .flat_map(|(row, groups)| groups.iter().map(|it| (row.uuid, it.clone())));
         let mut now = Vec::from_iter(now);
+        now.sort_unstable();
         now.shrink_to_fit();
         for member in self.of.remove(service).unwrap_or_default() {
             // The loop below replaces this entry if the row stays.
             self.changed.insert(member.0, None);
-            if !now.contains(&member) {
+            if now.binary_search(&member).is_err() {
                 self.leave(member.1, member.0);
             }
         }
