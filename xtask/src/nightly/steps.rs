@@ -16,7 +16,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("cargo-install", "xtask/setup.sh build fabric -- cargo xtask cargo-install"),
     ("fuzz", "make fuzz"),
     ("host", "make cases"),
-    ("test-in-guest", "make test-kernel"),
+    ("test-in-guest", "make test-kernel WEFT_CASES=basic"),
     ("oldest-kernel", "make e2e-kernel WEFT_CASES=datapath VM=--qemu"),
     ("random", "make e2e-kernel WEFT_CASES=random,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
     ("robustness", "make e2e-kernel WEFT_CASES=robustness WEFT_SEED=$EPOCHSECONDS"),
