@@ -26,7 +26,7 @@ use crate::cluster::{Cluster, ClusterEffect, ClusterEvent, Link, Now};
 use crate::inspector::Inspector;
 use crate::nodes::{ControllerTarget, NodeSpec, Nodes};
 use crate::northbound::Northbound;
-use crate::ports::{ClaimChanges, Terms};
+use crate::ports::{ClaimChanges, Decisions, Ports, Terms};
 use crate::session::ledger::{ByKey, Keyed, Ledger};
 use crate::session::{self, Session};
 
@@ -171,6 +171,19 @@ impl Chassis {
             .into_iter()
             .map(|it| self.with_all_claims(it))
             .collect()
+    }
+}
+
+impl Ports {
+    /// Evaluates everything that has changed since the last call.
+    pub fn settle(&mut self) -> Decisions {
+        let (bindings, refusals) = self.decide_changed();
+        let bindings = bindings.into_iter();
+        let bindings = bindings.map(|(port, it)| (port, it.map(Arc::unwrap_or_clone)));
+        Decisions {
+            bindings: bindings.collect(),
+            refusals,
+        }
     }
 }
 

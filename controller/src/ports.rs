@@ -97,16 +97,6 @@ pub struct Bound {
 }
 
 impl Bound {
-    fn of(((node, row), claim): &Rival) -> Bound {
-        Bound {
-            node: node.clone(),
-            row: *row,
-            interface: claim.interface.clone(),
-            ofport: claim.ofport,
-            enforced_mtu: claim.enforced_mtu,
-        }
-    }
-
     /// Returns the part that the compiler needs.
     pub(crate) fn binding(&self) -> Binding {
         Binding {
@@ -183,17 +173,14 @@ impl fmt::Display for Refusal {
 /// [`Ports::set_terms`].
 #[derive(Debug, Default)]
 pub struct Ports {
-    terms: CountedMap<Arc<str>, Terms>,
-    /// Claims by port, sorted. A vector, because nearly all ports have one claim, and a tree would
-    /// allocate space for eleven.
-    claims: CountedMap<Arc<str>, Rivals>,
+    /// Every name that has terms or claims.
+    table: CountedMap<Arc<str>, Entry>,
     /// The port that each interface of a node claims.
     nodes: HashMap<NodeName, CountedMap<Uuid, Arc<str>>>,
-    bound: HashMap<Arc<str>, Bound>,
     aliases: Aliases,
-    targets: HashMap<Arc<str>, Bound>,
+    targets: HashMap<Arc<str>, Arc<Bound>>,
     /// The changes of `targets` since [`Ports::take_targets`].
-    changed_targets: BTreeMap<Arc<str>, Option<Bound>>,
+    changed_targets: BTreeMap<Arc<str>, Option<Arc<Bound>>>,
     refused: BTreeMap<Arc<str>, BTreeSet<Refusal>>,
     changed: BTreeSet<Arc<str>>,
 }
@@ -201,11 +188,28 @@ pub struct Ports {
 /// Ports that only one node may have, each with its requested incarnation.
 pub(crate) type Requested = Vec<(Arc<str>, Option<Arc<str>>)>;
 
-/// The claims of a port, sorted by node and row.
-type Rivals = Vec<Rival>;
+/// The state of one name. It stays until [`Ports::settle`] finds it without terms and claims.
+#[derive(Debug, Default)]
+struct Entry {
+    terms: Option<Terms>,
+    /// The claims with this `iface-id`, sorted by node and row. Nearly all ports have one.
+    rivals: Box<[Rival]>,
+    /// As of the last [`Ports::settle`].
+    holder: Option<Arc<Bound>>,
+}
 
-/// A claim, with the node and the row of its interface.
-type Rival = ((NodeName, Uuid), Claim);
+/// A [`Claim`], with the node and the row of its interface.
+#[derive(Debug)]
+pub(crate) struct Rival {
+    /// Shared with the port's holder, if this claim gets the port.
+    pub(crate) bound: Arc<Bound>,
+    pub(crate) iface_id: Arc<str>,
+    version: Option<Arc<str>>,
+    pub(crate) is_installed: bool,
+}
+
+/// Ports with another holder, or another OpenFlow port. `None`: the port has no holder now.
+pub(crate) type Bindings = Vec<(Arc<str>, Option<Arc<Bound>>)>;
 
 /// Decisions of [`Ports::settle`].
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -225,7 +229,7 @@ impl Ports {
             }
         }
         for (row, claim) in claims {
-            if self.claim(node, row) != Some(claim) {
+            if self.claim(node, row).map(Rival::claim).as_ref() != Some(claim) {
                 self.set_claim(node, *row, Some(claim.clone()));
             }
         }
@@ -247,32 +251,30 @@ impl Ports {
     ) -> Option<Claim> {
         let ports = self.nodes.entry(node.clone()).or_default();
         let before = ports.remove(&row).and_then(|port| {
-            let rivals = self.claims.get_mut(&port)?;
-            let (_, before) = rivals.remove(place_among(rivals, node, &row).ok()?);
-            if rivals.is_empty() {
-                self.claims.remove(&port);
-            }
+            let before = self.table.get_mut(&port)?.remove(node, &row);
             self.changed.insert(port);
-            Some(before)
+            before
         });
         if let Some(claim) = claim {
             ports.insert(row, claim.iface_id.clone());
             self.changed.insert(claim.iface_id.clone());
-            let rivals = self.claims.get_or_default(claim.iface_id.clone());
-            let (Ok(at) | Err(at)) = place_among(rivals, node, &row);
-            rivals.reserve_exact(1);
-            rivals.insert(at, ((node.clone(), row), claim));
+            let entry = self.table.get_or_default(claim.iface_id.clone());
+            entry.insert(node, row, claim);
         } else if ports.is_empty() {
             self.nodes.remove(node);
         }
-        before
+        before.as_ref().map(Rival::claim)
     }
 
     /// Returns the claim of an interface.
-    pub(crate) fn claim(&self, node: &NodeName, row: &Uuid) -> Option<&Claim> {
-        let rivals = self.claims.get(self.nodes.get(node)?.get(row)?)?;
-        let (_, claim) = rivals.get(place_among(rivals, node, row).ok()?)?;
-        Some(claim)
+    pub(crate) fn claim(&self, node: &NodeName, row: &Uuid) -> Option<&Rival> {
+        let entry = self.table.get(self.nodes.get(node)?.get(row)?)?;
+        entry.rivals.get(entry.place_of(node, row).ok()?)
+    }
+
+    /// Returns the claims with this `iface-id`, sorted by node and row.
+    fn rivals(&self, iface_id: &str) -> &[Rival] {
+        self.table.get(iface_id).map_or(&[], |it| &it.rivals)
     }
 
     fn rows_of(&self, node: &NodeName) -> Vec<Uuid> {
@@ -282,15 +284,10 @@ impl Ports {
 
     /// Adds or changes a logical switch port that interfaces may claim. `None` removes it.
     pub fn set_terms(&mut self, port: &Arc<str>, terms: Option<Terms>) {
-        let known = self.terms.get(port);
-        if known == terms.as_ref() {
-            return;
+        if self.terms(port) != terms.as_ref() {
+            self.table.get_or_default(port.clone()).terms = terms;
+            self.changed.insert(port.clone());
         }
-        match terms {
-            Some(terms) => self.terms.insert(port.clone(), terms),
-            None => self.terms.remove(port),
-        };
-        self.changed.insert(port.clone());
     }
 
     /// Sets the further values of `iface-id` that claim a port.
@@ -304,13 +301,14 @@ impl Ports {
     /// alias.
     pub(crate) fn port_of<'a>(&'a self, iface_id: &'a Arc<str>) -> &'a Arc<str> {
         let aliased = self.aliases.ports_with(iface_id).next();
-        let aliased = aliased.filter(|_| self.terms.get(iface_id).is_none());
+        let aliased = aliased.filter(|_| self.terms(iface_id).is_none());
         aliased.unwrap_or(iface_id)
     }
 
-    /// Evaluates everything that has changed since the last call.
-    pub fn settle(&mut self) -> Decisions {
-        let mut decisions = Decisions::default();
+    /// Evaluates everything that has changed since the last call. Returns the changed holders, and
+    /// the new refusals.
+    pub(crate) fn decide_changed(&mut self) -> (Bindings, Vec<Refusal>) {
+        let (mut bindings, mut new_refusals) = (Vec::new(), Vec::new());
         let mut changed = std::mem::take(&mut self.changed);
         let aliased = changed.iter().flat_map(|it| self.aliases.ports_with(it));
         changed.extend(Vec::from_iter(aliased.cloned()));
@@ -321,35 +319,38 @@ impl Ports {
                 self.targets.set_or_remove(port.clone(), target.clone());
                 self.changed_targets.insert(port.clone(), target);
             }
-            if self.bound.get(&port) != holder.as_ref() {
-                self.bound.set_or_remove(port.clone(), holder.clone());
-                decisions.bindings.push((port.clone(), holder));
+            if let Some(entry) = self.table.get_mut(&port) {
+                if entry.holder != holder {
+                    entry.holder.clone_from(&holder);
+                    bindings.push((port.clone(), holder));
+                }
+                if entry.terms.is_none() && entry.rivals.is_empty() {
+                    self.table.remove(&port);
+                }
             }
             let known = self.refused.remove(&port).unwrap_or_default();
-            decisions
-                .refusals
-                .extend(refusals.difference(&known).cloned());
+            new_refusals.extend(refusals.difference(&known).cloned());
             if !refusals.is_empty() {
                 self.refused.insert(port, refusals);
             }
         }
-        decisions
+        (bindings, new_refusals)
     }
 
     /// Returns the ports with a changed target since the last call. `None`: it has none now.
-    pub(crate) fn take_targets(&mut self) -> BTreeMap<Arc<str>, Option<Bound>> {
+    pub(crate) fn take_targets(&mut self) -> BTreeMap<Arc<str>, Option<Arc<Bound>>> {
         std::mem::take(&mut self.changed_targets)
     }
 
     /// Returns the terms of a port. `None` if no interface may claim it.
     pub(crate) fn terms(&self, port: &str) -> Option<&Terms> {
-        self.terms.get(port)
+        self.table.get(port)?.terms.as_ref()
     }
 
     /// Returns the only node that may have a port, if the database names exactly one.
     #[must_use]
     pub fn requested(&self, port: &str) -> Option<&Arc<str>> {
-        let requested = self.terms.get(port)?.requested_chassis.as_ref();
+        let requested = self.terms(port)?.requested_chassis.as_ref();
         requested.filter(|nodes| !nodes.contains(','))
     }
 
@@ -366,7 +367,8 @@ impl Ports {
         nodes: &BTreeSet<NodeName>,
     ) -> Vec<(NodeName, Requested)> {
         let mut found = BTreeMap::from_iter(nodes.iter().map(|it| (it.as_str(), Vec::new())));
-        for (port, terms) in self.terms.iter() {
+        for (port, entry) in self.table.iter() {
+            let Some(terms) = &entry.terms else { continue };
             for node in terms.nodes() {
                 if let Some(ports) = found.get_mut(node) {
                     ports.push((port.clone(), terms.version.clone()));
@@ -381,12 +383,19 @@ impl Ports {
     /// Returns the holder of a port after the last [`Ports::settle`].
     #[must_use]
     pub fn holder(&self, port: &str) -> Option<&Bound> {
-        self.bound.get(port)
+        self.shared_holder(port).map(Arc::as_ref)
+    }
+
+    /// Like [`Ports::holder`], for callers that keep it.
+    pub(crate) fn shared_holder(&self, port: &str) -> Option<&Arc<Bound>> {
+        self.table.get(port)?.holder.as_ref()
     }
 
     /// Returns all holders after the last [`Ports::settle`].
     pub fn bindings(&self) -> impl Iterator<Item = (&Arc<str>, &Bound)> {
-        BTreeMap::from_iter(&self.bound).into_iter()
+        let entries = self.table.iter();
+        let holders = entries.filter_map(|(port, it)| Some((port, it.holder.as_deref()?)));
+        BTreeMap::from_iter(holders).into_iter()
     }
 
     /// Returns the ports that the next [`Ports::settle`] evaluates.
@@ -396,7 +405,7 @@ impl Ports {
 
     /// Returns all interfaces that claim a port, sorted by node and row.
     pub(crate) fn claimants(&self, port: &Arc<str>) -> impl Iterator<Item = Bound> {
-        self.claims.get(port).into_iter().flatten().map(Bound::of)
+        self.rivals(port).iter().map(|it| Bound::clone(&it.bound))
     }
 
     /// Returns the refused claims of a port.
@@ -410,9 +419,8 @@ impl Ports {
             let ids = [&refusal.port]
                 .into_iter()
                 .chain(self.aliases.of(&refusal.port));
-            let mut claims = ids.filter_map(|it| self.claims.get(it)).flatten();
-            claims
-                .find(|((node, _), it)| *node == refusal.node && it.interface == refusal.interface)
+            ids.flat_map(|it| self.rivals(it))
+                .find(|it| it.bound.node == refusal.node && it.bound.interface == refusal.interface)
         })
     }
 
@@ -426,64 +434,120 @@ impl Ports {
         &self,
         port: &Arc<str>,
         refusals: &mut BTreeSet<Refusal>,
-    ) -> (Option<Bound>, Option<Bound>) {
+    ) -> (Option<Arc<Bound>>, Option<Arc<Bound>>) {
         // A claim of an unknown port is ignored: the interface may exist before the port's row.
-        let Some(terms) = self.terms.get(port) else {
+        let Some(
+            entry @ Entry {
+                terms: Some(terms), ..
+            },
+        ) = self.table.get(port)
+        else {
             return (None, None);
         };
         let aliases = self.aliases.of(port).iter();
         let aliases = aliases.filter(|it| *it != port && self.port_of(it) == port);
-        let ids = [port].into_iter().chain(aliases);
-        let claims = ids.filter_map(|it| self.claims.get(it)).flatten();
-        let mut refuse = |((node, _), claim): &Rival, reason| {
+        let rivals = entry
+            .rivals
+            .iter()
+            .chain(aliases.flat_map(|it| self.rivals(it)));
+        let mut refuse = |Rival { bound, .. }: &Rival, reason| {
             refusals.insert(Refusal {
                 port: port.clone(),
-                node: node.clone(),
-                interface: claim.interface.clone(),
+                node: bound.node.clone(),
+                interface: bound.interface.clone(),
                 reason,
             });
         };
         let (mut on_first, mut on_second) = (Vec::new(), Vec::new());
-        for rival @ ((node, _), claim) in claims {
-            match terms.objection(node, claim) {
+        for rival in rivals {
+            match terms.objection(rival) {
                 Some(reason) => refuse(rival, reason),
-                None if terms.has_target(node) => on_second.push(rival),
+                None if terms.has_target(&rival.bound.node) => on_second.push(rival),
                 None => on_first.push(rival),
             }
         }
+        let current = [entry.holder.as_ref(), self.targets.get(port)];
         let [first, second] = [on_first, on_second].map(|good| {
-            let bound = self.choose(port, &good)?;
-            let is_other = |rival: &&Rival| (&rival.0.0, rival.0.1) != (&bound.node, bound.row);
-            for rival in good.into_iter().filter(is_other) {
+            let bound = &choose(&good, current)?.bound;
+            for rival in good.into_iter().filter(|it| !it.is_at(bound)) {
                 let (node, interface) = (bound.node.clone(), bound.interface.clone());
                 refuse(rival, Reason::HeldBy { node, interface });
             }
-            Some(bound)
+            Some(Arc::clone(bound))
         });
         match first {
             Some(_) => (first, second),
             None => (second, None),
         }
     }
+}
 
-    /// Chooses one of the valid claims that compete for a port.
-    fn choose(&self, port: &str, good: &[&Rival]) -> Option<Bound> {
-        // After a restart the interface that held the port keeps it, in whatever order nodes
-        // report.
-        let had = good.iter().find(|(_, claim)| claim.is_installed);
-        let current = [self.bound.get(port), self.targets.get(port)];
-        let holds = good.iter().find(|((node, row), claim)| {
-            let mut current = current.iter().flatten();
-            current.any(|it| it.node == *node && it.row == *row)
-                && (claim.is_installed || had.is_none())
-        });
-        holds.or(had).or(good.first()).copied().map(Bound::of)
+/// Chooses one of the valid claims that compete for a port. `current` has its holder and target.
+fn choose<'a>(good: &[&'a Rival], current: [Option<&Arc<Bound>>; 2]) -> Option<&'a Rival> {
+    // After a restart the interface that held the port keeps it, in whatever order nodes report.
+    let had = good.iter().find(|it| it.is_installed);
+    let holds = good.iter().find(|rival| {
+        let mut current = current.iter().flatten();
+        current.any(|it| rival.is_at(it)) && (rival.is_installed || had.is_none())
+    });
+    holds.or(had).or(good.first()).copied()
+}
+
+impl Entry {
+    /// Adds the claim of an interface that has none here.
+    fn insert(&mut self, node: &NodeName, row: Uuid, claim: Claim) {
+        let bound = Bound {
+            node: node.clone(),
+            row,
+            interface: claim.interface,
+            ofport: claim.ofport,
+            enforced_mtu: claim.enforced_mtu,
+        };
+        // The holder stays if only `is_installed` changes, as for each pod of another controller.
+        let same = self.holder.clone().filter(|it| **it == bound);
+        let rival = Rival {
+            bound: same.unwrap_or_else(|| Arc::new(bound)),
+            iface_id: claim.iface_id,
+            version: claim.version,
+            is_installed: claim.is_installed,
+        };
+        let (Ok(at) | Err(at)) = self.place_of(node, &row);
+        let mut rivals = std::mem::take(&mut self.rivals).into_vec();
+        rivals.reserve_exact(1);
+        rivals.insert(at, rival);
+        self.rivals = rivals.into();
+    }
+
+    fn remove(&mut self, node: &NodeName, row: &Uuid) -> Option<Rival> {
+        let at = self.place_of(node, row).ok()?;
+        let mut rivals = std::mem::take(&mut self.rivals).into_vec();
+        let removed = rivals.remove(at);
+        self.rivals = rivals.into();
+        Some(removed)
+    }
+
+    /// Returns the index of an interface's claim, or else where it belongs.
+    fn place_of(&self, node: &NodeName, row: &Uuid) -> Result<usize, usize> {
+        (self.rivals).binary_search_by(|it| (&it.bound.node, &it.bound.row).cmp(&(node, row)))
     }
 }
 
-/// Returns the index of an interface's claim, or else where it belongs.
-fn place_among(rivals: &Rivals, node: &NodeName, row: &Uuid) -> Result<usize, usize> {
-    rivals.binary_search_by(|((of, at), _)| (of, at).cmp(&(node, row)))
+impl Rival {
+    fn claim(&self) -> Claim {
+        Claim {
+            iface_id: Arc::clone(&self.iface_id),
+            version: self.version.clone(),
+            interface: Arc::clone(&self.bound.interface),
+            ofport: self.bound.ofport,
+            enforced_mtu: self.bound.enforced_mtu,
+            is_installed: self.is_installed,
+        }
+    }
+
+    /// Returns whether this is the claim of that interface.
+    fn is_at(&self, other: &Bound) -> bool {
+        self.bound.node == other.node && self.bound.row == other.row
+    }
 }
 
 impl Terms {
@@ -499,9 +563,9 @@ impl Terms {
         self.nodes().nth(1) == Some(node.as_str())
     }
 
-    fn objection(&self, node: &NodeName, claim: &Claim) -> Option<Reason> {
+    fn objection(&self, claim: &Rival) -> Option<Reason> {
         if let Some(wanted) = &self.requested_chassis
-            && self.nodes().all(|it| it != node.as_str())
+            && self.nodes().all(|it| it != claim.bound.node.as_str())
         {
             return Some(Reason::RequestedElsewhere(wanted.clone()));
         }

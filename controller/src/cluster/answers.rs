@@ -123,7 +123,8 @@ impl Cluster {
             send(&node, row, None);
         }
         let stale = std::mem::take(&mut self.stale.answers);
-        for ((node, row), claim) in stale.iter().flat_map(|port| self.ports.losers(port)) {
+        for claim in stale.iter().flat_map(|port| self.ports.losers(port)) {
+            let Bound { node, row, .. } = &*claim.bound;
             let member = self.members.get(node);
             if member.is_some_and(|it| it.facts.is_some() && it.spec.charge.is_ours()) {
                 send(node, *row, Some(Answer::refusal(claim.iface_id.clone())));

@@ -39,25 +39,21 @@ impl Cluster {
             self.bound.remove(&port);
             self.northbound.set_up(&port, false);
         }
-        let decisions = self.ports.settle();
+        let (bindings, refusals) = self.ports.decide_changed();
         let installed = self.settle_targets(now);
-        for refusal in decisions.refusals {
+        for refusal in refusals {
             self.stale.answers.insert(refusal.port.clone());
             let member = self.members.get_mut(&refusal.node);
             if member.is_none_or(|member| member.lines.take(1, now)) {
                 tracing::warn!(node = %refusal.node, lsp = %refusal.port, "{refusal}");
             }
         }
-        let bound = decisions
-            .bindings
-            .iter()
-            .filter(|(_, it)| it.is_some())
-            .count();
+        let bound = bindings.iter().filter(|(_, it)| it.is_some()).count();
         if bound > LISTED_MAX {
             tracing::info!(ports = bound, "ports bound");
         }
         let are_listed = bound <= LISTED_MAX;
-        for (port, bound) in decisions.bindings {
+        for (port, bound) in bindings {
             self.nested.moved(&port);
             let before = self.bound.remove(&port);
             if self.ports.requested(&port).is_none() {
@@ -91,7 +87,7 @@ impl Cluster {
                     self.bound.insert(port, BoundPort { bound, stage });
                 }
                 None => {
-                    let node = before.map(|before| before.bound.node);
+                    let node = before.map(|before| before.bound.node.clone());
                     if node
                         .as_ref()
                         .is_none_or(|node| self.is_binding_logged(node, now))
@@ -105,7 +101,7 @@ impl Cluster {
             }
         }
         for (port, parent) in self.nested.take_changed() {
-            let bound = self.ports.holder(&parent).cloned();
+            let bound = self.ports.shared_holder(&parent).cloned();
             let before = self.bound.remove(&port);
             match bound {
                 Some(bound) => {

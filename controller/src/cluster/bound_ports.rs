@@ -24,6 +24,12 @@ pub(super) struct BoundPorts {
     ports: HashMap<Arc<str>, BoundPort>,
     /// Only nodes with ports.
     nodes: HashMap<NodeName, NodePorts>,
+    stages: Stages,
+}
+
+/// The indexes by stage that cover all nodes.
+#[derive(Debug, Default)]
+struct Stages {
     /// Nodes that have had a port in [`Stage::Bound`] since [`BoundPorts::take_uncompiled`].
     uncompiled: BTreeSet<NodeName>,
     compiling: BTreeSet<Arc<str>>,
@@ -34,7 +40,7 @@ pub(super) struct BoundPorts {
 /// A port and the interface that holds it.
 #[derive(Clone, Debug)]
 pub(super) struct BoundPort {
-    pub(super) bound: Bound,
+    pub(super) bound: Arc<Bound>,
     pub(super) stage: Stage,
 }
 
@@ -72,35 +78,16 @@ impl BoundPorts {
         self.remove(&port);
         let node = self.nodes.entry(bound.bound.node.clone()).or_default();
         node.all.insert(port.clone());
-        match bound.stage {
-            Stage::Bound => {
-                node.uncompiled.insert(port.clone());
-                self.uncompiled.insert(bound.bound.node.clone());
-            }
-            Stage::Compiling => drop(self.compiling.insert(port.clone())),
-            Stage::Compiled(generation) => {
-                node.unacknowledged.insert((generation, port.clone()));
-            }
-            Stage::Refused => {}
-            Stage::Installed(_) => self.installed = self.installed.saturating_add(1),
-        }
+        self.stages.enter(node, &port, &bound);
         self.ports.insert(port, bound);
     }
 
     pub(super) fn remove(&mut self, port: &str) -> Option<BoundPort> {
         visit();
         let (name, bound) = self.ports.remove_entry(port)?;
-        match bound.stage {
-            Stage::Compiling => drop(self.compiling.remove(&name)),
-            Stage::Installed(_) => self.installed = self.installed.saturating_sub(1),
-            Stage::Bound | Stage::Compiled(_) | Stage::Refused => {}
-        }
         if let Some(node) = self.nodes.get_mut(&bound.bound.node) {
             node.all.remove(&name);
-            node.uncompiled.remove(&name);
-            if let Stage::Compiled(generation) = bound.stage {
-                node.unacknowledged.remove(&(generation, name));
-            }
+            self.stages.leave(node, &name, bound.stage);
             if node.all.is_empty() {
                 self.nodes.remove(&bound.bound.node);
             }
@@ -110,9 +97,13 @@ impl BoundPorts {
 
     /// Sets the stage of a port. Does nothing if it is not bound.
     pub(super) fn set_stage(&mut self, port: &Arc<str>, stage: Stage) {
-        if let Some(bound) = self.remove(port) {
-            let bound = BoundPort { stage, ..bound };
-            self.insert(port.clone(), bound);
+        visit();
+        if let Some(bound) = self.ports.get_mut(port)
+            && let Some(node) = self.nodes.get_mut(&bound.bound.node)
+        {
+            self.stages.leave(node, port, bound.stage);
+            bound.stage = stage;
+            self.stages.enter(node, port, bound);
         }
     }
 
@@ -129,7 +120,7 @@ impl BoundPorts {
 
     /// Returns the nodes that have got a port in [`Stage::Bound`] since the last call.
     pub(super) fn take_uncompiled(&mut self) -> BTreeSet<NodeName> {
-        std::mem::take(&mut self.uncompiled)
+        std::mem::take(&mut self.stages.uncompiled)
     }
 
     /// Adds the ports of a node that wait for a compilation to the one that starts.
@@ -141,14 +132,14 @@ impl BoundPorts {
             visit();
             if let Some(bound) = self.ports.get_mut(&port) {
                 bound.stage = Stage::Compiling;
-                self.compiling.insert(port);
+                self.stages.compiling.insert(port);
             }
         }
     }
 
     /// Returns the ports that are part of the running compilation.
     pub(super) fn compiling(&self) -> Vec<Arc<str>> {
-        self.compiling.iter().cloned().collect()
+        self.stages.compiling.iter().cloned().collect()
     }
 
     /// Returns the ports that wait for a generation of their node up to this one.
@@ -161,6 +152,33 @@ impl BoundPorts {
 
     /// Returns the number of ports, and of those in [`Stage::Installed`].
     pub(super) fn counts(&self) -> (usize, usize) {
-        (self.ports.len(), self.installed)
+        (self.ports.len(), self.stages.installed)
+    }
+}
+
+impl Stages {
+    /// Adds a port to the indexes of its stage.
+    fn enter(&mut self, node: &mut NodePorts, port: &Arc<str>, bound: &BoundPort) {
+        match bound.stage {
+            Stage::Bound => {
+                node.uncompiled.insert(port.clone());
+                self.uncompiled.insert(bound.bound.node.clone());
+            }
+            Stage::Compiling => _ = self.compiling.insert(port.clone()),
+            Stage::Compiled(wanted) => _ = node.unacknowledged.insert((wanted, port.clone())),
+            Stage::Refused => {}
+            Stage::Installed(_) => self.installed = self.installed.saturating_add(1),
+        }
+    }
+
+    /// Reverts [`Stages::enter`]. The port's node stays in `uncompiled`.
+    fn leave(&mut self, node: &mut NodePorts, port: &Arc<str>, stage: Stage) {
+        match stage {
+            Stage::Bound => _ = node.uncompiled.remove(port),
+            Stage::Compiling => _ = self.compiling.remove(port),
+            Stage::Compiled(wanted) => _ = node.unacknowledged.remove(&(wanted, port.clone())),
+            Stage::Refused => {}
+            Stage::Installed(_) => self.installed = self.installed.saturating_sub(1),
+        }
     }
 }

@@ -27,7 +27,7 @@ impl Installed {
     /// Returns the stage in which an interface continues as holder or target of a port.
     pub(super) fn stage_of(&self, port: &str, bound: &Bound) -> Stage {
         let mut known = self.0.get(port).into_iter().flatten();
-        let same = known.find(|it| it.bound == *bound);
+        let same = known.find(|it| *it.bound == *bound);
         same.map_or(Stage::Bound, |it| it.stage)
     }
 }
@@ -45,7 +45,7 @@ impl Cluster {
             let known = self.bound.get(&port).cloned().into_iter().chain(before);
             let known = known.filter(|it| matches!(it.stage, Stage::Installed(_)));
             installed.0.insert(Arc::clone(&port), known.collect());
-            let binding = target.as_ref().map(Bound::binding);
+            let binding = target.as_deref().map(Bound::binding);
             let input = Update::Target(Arc::clone(&port), binding);
             self.compilations.push(input);
             self.stale.answers.insert(Arc::clone(&port));

@@ -209,6 +209,9 @@ fn a_deleted_port_has_no_holder_and_no_refusals() {
     ports.set_terms(&"p".into(), None);
     assert_eq!(show(&ports.settle()), ["p -> none"]);
     assert_eq!(ports.bindings().count(), 0);
+    ports.set_claims(&node("n1"), &BTreeMap::new());
+    ports.settle();
+    assert!(ports.table.is_empty() && ports.nodes.is_empty());
 }
 
 #[test]
@@ -225,7 +228,10 @@ fn the_second_requested_node_has_the_target_until_the_first_has_no_interface() {
         ports.set_claims(&node(name), &claims.collect());
         let mut lines = show(&ports.settle());
         for target in ports.take_targets().into_values() {
-            lines.push(format!("target {:?}", target.map(|it| it.interface)));
+            lines.push(format!(
+                "target {:?}",
+                target.as_ref().map(|it| &it.interface)
+            ));
         }
         lines.join("; ")
     };
