@@ -40,8 +40,10 @@ use crate::ports::Terms;
 use crate::visits::visit;
 
 use addressing::{Addressing, derive, first_entry};
+use known::{Known, RowKey};
 
 mod addressing;
+mod known;
 mod needs;
 mod virtual_ports;
 
@@ -90,7 +92,7 @@ struct InvalidRow(Uuid, String);
 /// The rows, with indexes for the controller.
 #[derive(Debug, Default)]
 pub struct Northbound {
-    known: HashMap<RowKey, Arc<Row>>,
+    known: Known,
     /// Invalid rows, each with the reason.
     bad: BTreeMap<Uuid, String>,
     complaints: ProblemQueue<InvalidRow>,
@@ -144,7 +146,7 @@ impl Northbound {
                 }
             }
             Event::Snapshot(rows) => {
-                let mut gone: BTreeSet<RowKey> = self.known.keys().cloned().collect();
+                let mut gone: BTreeSet<RowKey> = self.known.keys().collect();
                 for row in &rows {
                     gone.remove(&key_of(row));
                 }
@@ -193,18 +195,17 @@ impl Northbound {
     /// clients had deleted all rows, the known `NB_Global` row would remain. A new `NB_Global` row
     /// is no network: `ovn-nbctl` adds one if it is missing, even for `show`.
     fn is_of_another(&self, rows: &[RowChange]) -> bool {
-        let is_known = |row: &RowChange| self.known.contains_key(&key_of(row));
-        has_network(self.known.keys().map(|(table, _)| table))
+        let is_known = |row: &RowChange| self.known.get(row).is_some();
+        has_network(self.known.tables())
             && !has_network(rows.iter().map(|row| &row.table))
             && (!self.remembered.is_empty() || !rows.iter().any(is_known))
     }
 
     fn apply_rows(&mut self, rows: Vec<RowChange>, update: &mut Outcome) {
         for row in rows {
-            let key = key_of(&row);
-            self.remembered.remove(&key);
+            self.remembered.remove(&key_of(&row));
             // After a reconnect most rows are unchanged.
-            if self.known.get(&key) != row.row.as_ref() {
+            if self.known.get(&row) != row.row.as_ref() {
                 self.apply_row(row, update);
             }
         }
@@ -253,7 +254,7 @@ impl Northbound {
     /// Returns whether the database contains no network.
     #[must_use]
     pub fn is_bare(&self) -> bool {
-        !has_network(self.known.keys().map(|(table, _)| table))
+        !has_network(self.known.tables())
     }
 
     /// Returns the localnet ports, each with the name of its physical network.
@@ -375,8 +376,7 @@ impl Northbound {
     }
 
     fn apply_row(&mut self, change: RowChange, update: &mut Outcome) {
-        let (key, row) = (key_of(&change), change.row.clone());
-        let old = self.known.set_or_remove(key, row);
+        let old = self.known.apply(&change);
         // The controller's own write returns in this way for every port, and needs no typed row.
         if let (Some(old), Some(new)) = (old, &change.row)
             && *change.table == *PortRow::NAME
@@ -628,9 +628,6 @@ impl Northbound {
             .collect()
     }
 }
-
-/// Table and UUID.
-type RowKey = (Arc<str>, Uuid);
 
 fn key_of(row: &RowChange) -> RowKey {
     (row.table.clone(), row.uuid)
