@@ -56,14 +56,50 @@ impl Answer {
         }
     }
 
-    pub(super) fn is_refusal(&self) -> bool {
-        self.mtu == 0
-    }
-
     /// Returns a hash of all fields.
     pub(crate) fn digest(&self) -> u64 {
         let networks = (&self.addresses, &self.gateways, &self.further, &self.peers);
         digest((&self.port, &self.mac, networks, self.mtu, self.installed_ms))
+    }
+}
+
+/// An [`Answer`] with one allocation for its texts. A chassis keeps it to repair the row.
+#[derive(Debug)]
+pub(super) struct Kept {
+    pub(super) port: Arc<str>,
+    /// MAC, addresses, gateways, secondary interfaces and peers, with [`SEPARATOR`] between them.
+    texts: Box<str>,
+    pub(super) mtu: u16,
+    /// Apart from the time, because an `Option` of it would take 8 bytes more.
+    is_installed: bool,
+    installed_ms: u64,
+}
+
+impl Kept {
+    pub(super) fn of(answer: &Answer) -> Kept {
+        let texts = [
+            answer.mac.as_deref().unwrap_or_default(),
+            &answer.addresses,
+            &answer.gateways,
+            &answer.further,
+            &answer.peers,
+        ];
+        Kept {
+            port: Arc::clone(&answer.port),
+            texts: texts.join(SEPARATOR).into(),
+            mtu: answer.mtu,
+            is_installed: answer.installed_ms.is_some(),
+            installed_ms: answer.installed_ms.unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn is_refusal(&self) -> bool {
+        self.mtu == 0
+    }
+
+    fn texts(&self) -> [&str; 5] {
+        let mut texts = self.texts.split(SEPARATOR);
+        [(); 5].map(|()| texts.next().unwrap_or_default())
     }
 }
 
@@ -94,26 +130,27 @@ fn digest(value: impl Hash) -> u64 {
 
 /// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks
 /// nothing.
-pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option<Operation> {
+pub(super) fn operation(row: Uuid, written: &Written, answer: &Kept) -> Option<Operation> {
     if answer.is_refusal() {
         let marks = vec![keys::OVN_INSTALLED, keys::OVN_INSTALLED_TS];
         return written
             .is_installed()
             .then(|| mutation(row, &answer.port, &[], marks));
     }
-    let (mac, mtu) = (answer.mac.as_deref(), answer.mtu.to_string());
-    let installed_ms = answer.installed_ms.filter(|_| !written.is_installed());
-    let installed_ms = installed_ms.map(|it| it.to_string());
+    let [mac, addresses, gateways, further, peers] = answer.texts();
+    let mtu = answer.mtu.to_string();
+    let lacks_mark = answer.is_installed && !written.is_installed();
+    let installed_ms = lacks_mark.then(|| answer.installed_ms.to_string());
     let mut wanted: Vec<(&str, &str)> = Vec::with_capacity(KEYS.len());
-    wanted.push((keys::ADDRESSES, &answer.addresses));
-    wanted.push((keys::GATEWAYS, &answer.gateways));
+    wanted.push((keys::ADDRESSES, addresses));
+    wanted.push((keys::GATEWAYS, gateways));
     wanted.push((keys::MTU, &mtu));
     // These keys are absent if they have no value.
     let mut emptied: Vec<&str> = Vec::new();
     for (key, value) in [
-        (keys::MAC, mac.unwrap_or_default()),
-        (keys::SECONDARY, &answer.further),
-        (keys::PEERS, &answer.peers),
+        (keys::MAC, mac),
+        (keys::SECONDARY, further),
+        (keys::PEERS, peers),
     ] {
         if !value.is_empty() {
             wanted.push((key, value));
@@ -140,6 +177,8 @@ fn mutation(row: Uuid, port: &str, wanted: &[(&str, &str)], emptied: Vec<&str>) 
     set_keys(Interface::NAME, conditions, all)
 }
 
+/// The texts of an answer come from a database, which stores no U+0000.
+const SEPARATOR: &str = "\0";
 /// The keys of `external_ids` that answers have.
 const KEYS: [&str; 8] = [
     keys::ADDRESSES,
@@ -183,6 +222,7 @@ mod tests {
             mtu: 1438,
             installed_ms: None,
         };
+        let answer = Kept::of(&answer);
         let Some(Operation::Mutate { mutations, .. }) =
             operation(row, &Written::of(&interface), &answer)
         else {

@@ -21,7 +21,7 @@ use weft_ovsdb::Operation;
 use weft_schema::internal::holder::AnyInterface;
 use weft_schema::keys;
 
-use super::answer::{self, Answer, Written};
+use super::answer::{self, Answer, Kept, Written};
 use super::ofport;
 use crate::ports::{Claim, ClaimChanges};
 use crate::visits::CountedMap;
@@ -29,9 +29,9 @@ use crate::visits::CountedMap;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Claims {
-    /// Boxed, because a tree leaves much room unused.
+    /// Boxed, because a hash table leaves much room unused.
     claimants: CountedMap<Uuid, Box<Claimant>>,
-    answers: CountedMap<Uuid, Box<Answer>>,
+    answers: CountedMap<Uuid, Kept>,
     /// Interfaces that may have another claim now, each with the claim that was last reported.
     dirty: BTreeMap<Uuid, Option<Claim>>,
     /// Interfaces that may lack a part of their answer.
@@ -46,7 +46,8 @@ struct Claimant {
     name: Arc<str>,
     /// `None` if the interface is not opened yet, or could not be opened. Flows can use neither.
     ofport: Option<Ofport>,
-    mtu: Option<i64>,
+    /// 0 if it is not known. Saturates, since it is only compared with an assigned MTU.
+    mtu: u32,
     /// The MTU of the answer in the row. It counts until this controller has an answer of its own.
     answered_mtu: Option<u16>,
     written: Written,
@@ -82,7 +83,7 @@ impl Claims {
     pub(super) fn set_answer(&mut self, row: Uuid, answer: Option<Answer>) {
         self.mark(row);
         if let Some(answer) = answer {
-            self.answers.insert(row, Box::new(answer));
+            self.answers.insert(row, Kept::of(&answer));
             self.unverified.insert(row);
         } else {
             self.answers.remove(&row);
@@ -123,7 +124,7 @@ impl Claims {
                 let assigned = answer.map(|it| it.mtu).or(it.answered_mtu);
                 let first = before.as_ref().filter(|_| writes);
                 it.reported = Some(Reported {
-                    enforced_mtu: assigned.filter(|mtu| it.mtu > Some(i64::from(*mtu))),
+                    enforced_mtu: assigned.filter(|mtu| it.mtu > u32::from(*mtu)),
                     is_installed: it.written.is_installed()
                         && first.is_none_or(|it| it.is_installed),
                 });
@@ -180,7 +181,7 @@ impl Claimant {
             version: id(keys::IFACE_ID_VER).map(|text| shared(text, version)),
             name: shared(&interface.name.shared(), before.map(|it| &it.name)),
             ofport: interface.ofport.and_then(ofport),
-            mtu: interface.mtu,
+            mtu: u32::try_from(interface.mtu.unwrap_or(0).max(0)).unwrap_or(u32::MAX),
             answered_mtu: id(keys::MTU).and_then(|text| text.parse().ok()),
             written: Written::of(interface),
             reported: None,
