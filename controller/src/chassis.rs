@@ -66,6 +66,7 @@ mod link;
 mod mirror;
 mod offer;
 mod patch;
+mod row_map;
 mod rows;
 mod watch;
 

@@ -166,9 +166,11 @@ fn removals(
                 is_ours && !wanted.contains_key(&(bridge.name.as_str(), port.name.clone()))
             })
         };
-        let mut without = bridge.clone();
-        without.ports.retain(|port| !is_stale(port));
-        operations.extend(without.update_from(bridge));
+        if bridge.ports.iter().any(is_stale) {
+            let mut without = bridge.clone();
+            without.ports.retain(|port| !is_stale(port));
+            operations.extend(without.update_from(bridge));
+        }
     }
     with_comment(operations, "weft: disconnect localnet ports")
 }

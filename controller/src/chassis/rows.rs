@@ -24,23 +24,24 @@ use weft_untrusted::printable;
 use super::PROBLEM_MAX;
 use super::claims::Claims;
 use super::link::Links;
+use super::row_map::RowMap;
 use crate::maps::SetOrRemove as _;
 use crate::visits::CountedMap;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Rows {
-    pub(super) open_vswitch: BTreeMap<Uuid, OpenVSwitch>,
-    pub(super) bridges: BTreeMap<Uuid, Bridge>,
+    pub(super) open_vswitch: RowMap<OpenVSwitch>,
+    pub(super) bridges: RowMap<Bridge>,
     /// Only infrastructure.
-    pub(super) ports: BTreeMap<Uuid, Port>,
+    pub(super) ports: RowMap<Port>,
     /// Only infrastructure.
-    pub(super) interfaces: BTreeMap<Uuid, Interface>,
+    pub(super) interfaces: RowMap<Interface>,
     /// Further columns of these interfaces.
-    pub(super) bfd: BTreeMap<Uuid, InterfaceBfd>,
-    pub(super) flow_tables: BTreeMap<Uuid, FlowTable>,
-    pub(super) controllers: BTreeMap<Uuid, Controller>,
-    pub(super) managers: BTreeMap<Uuid, Manager>,
+    pub(super) bfd: RowMap<InterfaceBfd>,
+    pub(super) flow_tables: RowMap<FlowTable>,
+    pub(super) controllers: RowMap<Controller>,
+    pub(super) managers: RowMap<Manager>,
     /// Invalid rows, each with the reason. They count as deleted.
     pub(super) bad: BTreeMap<Uuid, String>,
     /// All ports of each bridge, sorted.
@@ -70,7 +71,7 @@ impl Rows {
                 Bridge::NAME => {
                     let mut bridge = self.parse::<Bridge>(change);
                     let ports = bridge.as_mut().map(|it| std::mem::take(&mut it.ports));
-                    store(ports.map(sorted), uuid, &mut self.all_ports);
+                    self.all_ports.set_or_remove(uuid, ports.map(sorted));
                     bridges.push((uuid, self.bridges.set_or_remove(uuid, bridge)));
                     lists_have_changed = true;
                 }
@@ -247,7 +248,7 @@ impl Rows {
     }
 }
 
-fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut BTreeMap<Uuid, T>) {
+fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut RowMap<T>) {
     rows.set_or_remove(uuid, row);
 }
 
