@@ -347,9 +347,15 @@ fn tally<'a, V: Keyed + 'a>(
     })
 }
 
+/// The messages of one change.
+enum Messages {
+    One(Bytes),
+    /// They change single buckets of a group.
+    ByBuckets(Vec<Bytes>),
+}
+
 impl What {
-    /// Returns the messages, and whether they change single buckets.
-    fn messages(&self) -> Result<(Vec<Bytes>, bool), EncodeError> {
+    fn messages(&self) -> Result<Messages, EncodeError> {
         let message = match self {
             What::Flow(Change::Put { entry, .. }) => entry.add().clone(),
             What::Flow(Change::Remove(key)) => key.delete_strict()?,
@@ -357,7 +363,7 @@ impl What {
                 Held::Nothing => entry.add().clone(),
                 Held::Something => entry.modify()?,
                 Held::Entry(old) => match group::by_buckets(old, entry)? {
-                    Some(messages) => return Ok((messages, true)),
+                    Some(messages) => return Ok(Messages::ByBuckets(messages)),
                     None => entry.modify()?,
                 },
             },
@@ -368,7 +374,7 @@ impl What {
             },
             What::Meter(Change::Remove(id)) => request::delete_meter(0, *id),
         };
-        Ok((vec![message], false))
+        Ok(Messages::One(message))
     }
 }
 
@@ -412,15 +418,18 @@ impl Writing {
         whats: impl Iterator<Item = What>,
     ) -> Result<(), EncodeError> {
         for what in whats {
-            let (messages, by_buckets) = what.messages()?;
+            let (one, several) = match what.messages()? {
+                Messages::One(message) => (Some(message), Vec::new()),
+                Messages::ByBuckets(messages) => (None, messages),
+            };
             self.items.push(Item {
                 xid: self.xid,
-                messages: messages.len(),
+                messages: one.iter().len() + several.len(),
                 what,
-                by_buckets,
+                by_buckets: one.is_none(),
                 refused: false,
             });
-            for message in messages {
+            for message in one.into_iter().chain(several) {
                 match bundle {
                     Some(bundle) => self.add(bundle, message)?,
                     None => self.send(|xid| numbered(&message, xid)),
