@@ -194,7 +194,7 @@ impl NodeTasks {
             of_task(Side::Ovsdb),
         );
         chassis.reports_offers = settings.reports_offers;
-        tasks.spawn(chassis.run().instrument(span));
+        tasks.spawn(Box::new(chassis).run().instrument(span));
         if spec.charge.is_ours() {
             let span = tracing::info_span!("openflow", %node);
             let session = openflow::Task::new(
@@ -206,7 +206,7 @@ impl NodeTasks {
                 settings.shared.clone(),
                 of_task(Side::Openflow),
             );
-            tasks.spawn(session.run().instrument(span));
+            tasks.spawn(Box::new(session).run().instrument(span));
         }
         NodeTasks {
             incarnation,
@@ -304,5 +304,22 @@ impl Reporter {
             // The channel is closed only when the main loop ends, which cancels this task too.
             _sent = self.reports.send(report) => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tasks_of_a_node_fit_their_budget() {
+        fn size<T, F>(_run: impl Fn(Box<T>) -> F) -> [usize; 2] {
+            [size_of::<T>(), size_of::<F>()]
+        }
+        let bytes = [size(ovsdb::Task::run), size(openflow::Task::run)];
+        assert!(
+            bytes.as_flattened().iter().sum::<usize>() <= 14_500,
+            "{bytes:?}"
+        );
     }
 }

@@ -130,7 +130,8 @@ impl Task {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    /// Takes a box, because the future would have space for two copies of a plain `self`.
+    pub(super) async fn run(mut self: Box<Self>) {
         let cancel = self.reporter.cancel.clone();
         let lingers = Arc::clone(&self.lingers);
         let mut serving = std::pin::pin!(self.serve());
@@ -162,7 +163,13 @@ impl Task {
                 let delivery = self.mailbox.take().await;
                 self.deliver(delivery, &mut queue).await;
             };
-            match Connection::connect(&remote, self.tls.as_ref(), DIAL_TIMEOUT).await {
+            // Boxed, so that the task does not keep the space of a TLS handshake.
+            let connecting = Box::pin(Connection::connect(
+                &remote,
+                self.tls.as_ref(),
+                DIAL_TIMEOUT,
+            ));
+            match connecting.await {
                 Ok(connection) => {
                     self.backoff.connected(Instant::now());
                     let is_logged = !self.trouble.is_said() && self.is_reported();
@@ -642,7 +649,7 @@ mod tests {
                 tls: None,
             };
             let task = tokio::spawn(
-                Task::new(
+                Box::new(Task::new(
                     spec,
                     mailbox,
                     Mailbox::new(),
@@ -650,7 +657,7 @@ mod tests {
                     Mailbox::new(),
                     Shared::default(),
                     settings,
-                )
+                ))
                 .run(),
             );
             let (stream, _) = listener.accept().await.expect("a connection");

@@ -77,7 +77,8 @@ impl Task {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    /// Takes a box, because the future would have space for two copies of a plain `self`.
+    pub(super) async fn run(mut self: Box<Self>) {
         let cancel = self.reporter.cancel.clone();
         tokio::select! {
             () = cancel.cancelled() => {}
