@@ -367,7 +367,12 @@ pub(crate) fn without_common_ends<'a>(
 /// Namespace and name of the pod that has a port.
 pub(crate) fn pod_of(port: &PortRow) -> Option<(&str, &str)> {
     port.external_ids.get(keys::POD)?;
-    let mut parts = port.name.split('_');
+    pod_named_by(&port.name)
+}
+
+/// Like [`pod_of`], for the name of a port that is known to be a pod's.
+pub(crate) fn pod_named_by(port: &str) -> Option<(&str, &str)> {
+    let mut parts = port.split('_');
     parts.next().zip(parts.next())
 }
 

@@ -190,7 +190,7 @@ pub(super) fn connection(key: &Key, line: &Line) -> Connection {
 
 fn member(group: &End, side: &Side) -> End {
     End {
-        member: side.peer.iter().map(|it| &*it.member).collect(),
+        member: side.peer.iter().map(|it| it.member()).collect(),
         address: side.address.or(group.address),
         ..group.clone()
     }

@@ -20,21 +20,21 @@ use weft_schema::internal::{RowUpdate, WORKLOAD};
 use weft_schema::{keys, service};
 
 use crate::connections::{End, EndKind};
-use crate::directory::{Directory, host_of, ips_of, pod_of};
+use crate::directory::{Directory, host_of, ips_of, pod_named_by, pod_of};
 
 /// A port, or the address of a node.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Peer {
     /// Its workload, or all nodes.
     pub(super) group: Arc<End>,
-    /// Name of its pod or node. Empty for other ports.
-    pub(super) member: Box<str>,
+    /// Name of its node, if it is a host.
+    host: Option<Arc<str>>,
     /// Name of its port.
     pub(super) port: Arc<str>,
     /// UUID of its port. Nil for the address of a node.
     pub(super) row: Uuid,
     /// The node that its port requests.
-    pub(super) node: Option<Box<str>>,
+    pub(super) node: Option<Arc<str>>,
     addresses: Box<[IpAddr]>,
     pub(super) identity: Option<u64>,
     /// True if its port has a `parent_name`.
@@ -74,6 +74,17 @@ struct Group {
 enum Left {
     Peer(Arc<Peer>),
     Interface(NodeName, Ofport),
+}
+
+impl Peer {
+    /// Returns the name of its pod or node. Empty for other ports.
+    pub(super) fn member(&self) -> &str {
+        let member = match self.group.kind {
+            EndKind::Workload => pod_named_by(&self.port).map(|(_, pod)| pod),
+            _ => self.host.as_deref(),
+        };
+        member.unwrap_or_default()
+    }
 }
 
 impl Peers {
@@ -116,7 +127,7 @@ impl Peers {
                 }
                 let peer = Peer {
                     group: Arc::new(End::all(EndKind::Node, "")),
-                    member: name.as_str().into(),
+                    host: Some(name.shared()),
                     port: service::host_port(name.as_str()).into(),
                     row: Uuid::nil(),
                     node: None,
@@ -162,7 +173,13 @@ impl Peers {
 
     fn peer(&self, uuid: Uuid, row: &PortRow) -> Peer {
         let id = |key| row.external_ids.get(key);
-        let (group, member) = match (pod_of(row), host_of(row)) {
+        let requested = row.options.shared(keys::REQUESTED_CHASSIS);
+        // Except during a live migration, the name of a node is the whole option.
+        let share = |node: &str| match requested {
+            Some(same) if **same == *node => Arc::clone(same),
+            _ => node.into(),
+        };
+        let (group, host) = match (pod_of(row), host_of(row)) {
             (Some((namespace, pod)), _) => {
                 let workload = id(WORKLOAD).and_then(|it| it.split_once('/'));
                 let (owner, name) = workload.unwrap_or(("Pod", pod));
@@ -171,23 +188,23 @@ impl Peers {
                     owner: owner.to_owned(),
                     ..End::all(EndKind::Workload, namespace)
                 };
-                (group, pod)
+                (group, None)
             }
-            (_, Some(node)) => (End::all(EndKind::Node, ""), node),
+            (_, Some(node)) => (End::all(EndKind::Node, ""), Some(node)),
             _ => {
                 let name = row.name.to_string();
                 let ports = End::all(EndKind::Port, "");
-                (End { name, ..ports }, "")
+                (End { name, ..ports }, None)
             }
         };
         let shared = self.groups.get_key_value(&group).map(|it| Arc::clone(it.0));
         let identity = id(keys::IDENTITY).and_then(|it| u64::from_str_radix(it, 16).ok());
         Peer {
             group: shared.unwrap_or_else(|| Arc::new(group)),
-            member: member.into(),
+            host: host.map(share),
             port: row.name.shared(),
             row: uuid,
-            node: requested_node(row).map(Into::into),
+            node: requested_node(row).map(share),
             addresses: ips_of(row).into(),
             identity: identity.map(|it| it | IDENTITY_MARK),
             is_nested: row.parent_name.as_ref().is_some_and(|it| !it.is_empty()),

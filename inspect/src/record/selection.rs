@@ -289,7 +289,7 @@ impl<'a> Wanted<'a> {
     fn covers(self, end: &End, side: &Side, line: &Line) -> bool {
         match (self.extent(end, line), self) {
             (Extent::Pairs, Wanted::Named { name, .. } | Wanted::Node(name)) => {
-                side.peer.as_ref().is_some_and(|it| *it.member == *name)
+                side.peer.as_ref().is_some_and(|it| *it.member() == *name)
             }
             (Extent::Pairs, Wanted::Network(network)) => {
                 side.address.is_some_and(|it| network.contains(&it))
