@@ -10,7 +10,8 @@
 //! disconnected node stay up.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, HashMap},
+    hash::{BuildHasher, RandomState},
     time::{Duration, Instant},
 };
 
@@ -18,8 +19,8 @@ use tokio::{sync::watch, time::MissedTickBehavior};
 use weft_northd::kubernetes::Client;
 use weft_operator::{UnattachedPod, internal::stranded_pods, stranded::GRACE};
 use weft_ovsdb::{Condition, Connection, Datum, Function, Operation, OperationResult, Row};
-use weft_schema::internal::{live_migration::IFACE_IDS, settings::Features};
-use weft_schema::{Table, keys, nb::LogicalSwitchPort};
+use weft_schema::internal::{TextMap, live_migration::IFACE_IDS, settings::Features};
+use weft_schema::{Table, column::Value as _, keys, nb::LogicalSwitchPort};
 
 /// Observes the ports while this replica leads. Ends with the parts that publish the leader.
 pub(crate) async fn report(
@@ -68,7 +69,10 @@ enum Down {
 /// Since when ports are down.
 #[derive(Debug, Default)]
 struct Ports {
-    pods: BTreeMap<UnattachedPod, Instant>,
+    /// By a hash of the pod and its node, because all pods are down while a cluster starts.
+    pods: HashMap<u64, Instant>,
+    /// Has a random key, so that no user can aim at the hash of another pod.
+    hasher: RandomState,
     /// When the port of each host was last seen down.
     hosts: BTreeMap<String, Instant>,
 }
@@ -76,24 +80,25 @@ struct Ports {
 impl Ports {
     /// Takes all ports that are down now. Returns the pods among them.
     fn observe(&mut self, down: impl Iterator<Item = Down>, now: Instant) -> Vec<UnattachedPod> {
-        let mut pods = BTreeSet::new();
+        let mut pods = Vec::new();
         for port in down {
             match port {
                 Down::Host(node) => drop(self.hosts.insert(node, now)),
-                Down::Pod(pod) => drop(pods.insert(pod)),
+                Down::Pod(pod) => pods.push(pod),
             }
         }
-        self.pods.retain(|pod, _| pods.contains(pod));
-        for pod in pods {
-            self.pods.entry(pod).or_insert(now);
-        }
+        pods.sort_unstable();
+        pods.dedup();
         let is_long_ago = |at: &Instant| now.duration_since(*at) >= GRACE;
         self.hosts.retain(|_, at| !is_long_ago(at));
-        let unattached = self.pods.iter().map(|(pod, since)| UnattachedPod {
-            is_lasting: is_long_ago(since) && !self.hosts.contains_key(&pod.node),
-            ..pod.clone()
-        });
-        unattached.collect()
+        let before = std::mem::replace(&mut self.pods, HashMap::with_capacity(pods.len()));
+        for pod in &mut pods {
+            let key = self.hasher.hash_one((&pod.namespace, &pod.name, &pod.node));
+            let since = before.get(&key).copied().unwrap_or(now);
+            self.pods.insert(key, since);
+            pod.is_lasting = is_long_ago(&since) && !self.hosts.contains_key(&pod.node);
+        }
+        pods
     }
 }
 
@@ -120,8 +125,8 @@ fn rows(result: &OperationResult) -> impl Iterator<Item = &Row> {
 /// Returns the port of a row. `None` for secondary interfaces, which are attached together with the
 /// first one.
 fn read(row: &Row) -> Option<Down> {
-    let mut options = row.get("options")?.string_map();
-    let node = options.remove(keys::REQUESTED_CHASSIS)?;
+    let options = TextMap::from_datum(row.get("options")?)?;
+    let node = options.get(keys::REQUESTED_CHASSIS)?.to_owned();
     if options.contains_key(keys::HOST) {
         return Some(Down::Host(node));
     }
