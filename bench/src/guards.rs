@@ -3,6 +3,7 @@
 //!
 //! Must not: measure time.
 
+mod controller;
 mod memory;
 
 use std::fmt::Write as _;
