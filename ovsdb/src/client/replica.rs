@@ -9,14 +9,15 @@
 mod packed;
 
 use std::collections::{BTreeMap, HashMap};
+use std::io;
 use std::sync::Arc;
 
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::notation;
 use crate::row::{Row, RowChange};
 use crate::schema::{DatabaseSchema, TableSchema};
-use crate::{jsonrpc, notation};
 
 use packed::Words;
 
@@ -122,13 +123,11 @@ impl Replica {
 
 impl Stored {
     fn counted(row: &Arc<Row>, words: &mut Words) -> Stored {
-        let mut json = Vec::with_capacity(JSON_MAX);
-        jsonrpc::write(&mut json, b"", &**row);
-        let short = u16::try_from(json.len())
-            .ok()
-            .filter(|_| json.len() <= JSON_MAX);
+        let mut json = Counter(0);
+        serde_json::to_writer(&mut json, &**row).expect("a row has string keys");
+        let short = u16::try_from(json.0).ok().filter(|_| json.0 <= JSON_MAX);
         let packed = short.and_then(|length| Some(Stored::Packed(words.pack(row)?, length)));
-        packed.unwrap_or_else(|| Stored::Shared(Arc::clone(row), json.len()))
+        packed.unwrap_or_else(|| Stored::Shared(Arc::clone(row), json.0))
     }
 
     fn row(&self, words: &Words) -> Row {
@@ -145,6 +144,20 @@ impl Stored {
             Stored::Shared(_, length) => length.saturating_add(UUID),
             Stored::Packed(_, length) => usize::from(*length).saturating_add(UUID),
         }
+    }
+}
+
+/// A writer that only counts bytes.
+struct Counter(usize);
+
+impl io::Write for Counter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 = self.0.saturating_add(bytes.len());
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

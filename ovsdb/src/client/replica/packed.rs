@@ -1,9 +1,12 @@
 //! Short rows as bytes, in one allocation instead of the many of a [`Row`].
 //!
 //! ```text
-//! row   = (name  SET count atom… | name  MAP count (key atom)…)…
-//! atom  = its tag, then its bytes. A string has its length before them.
+//! row   = (name  head(SET, count) atom… | name  head(MAP, count) (key atom)…)…
+//! atom  = head(its tag, length) bytes | head(WORD, position) | head(BOOLEAN, value)
 //! ```
+//!
+//! A *head* is a byte with a tag in its upper three bits, and a number in the others. A number from
+//! 30 on follows in one or two further bytes.
 //!
 //! Names of columns and keys of maps repeat in most rows. They become *words*: a row has only their
 //! position in a list.
@@ -18,7 +21,7 @@ use uuid::Uuid;
 use crate::row::Row;
 use crate::value::{Atom, Datum, Real};
 
-/// The words of some rows. There are at most 256, so that a server cannot make the list grow.
+/// The words of some rows. Their number is limited, so that a server cannot make the list grow.
 #[derive(Debug, Default)]
 pub(super) struct Words(Vec<Arc<str>>);
 
@@ -30,11 +33,11 @@ impl Words {
             self.write_word(column, &mut bytes)?;
             match datum {
                 Datum::Set(set) => {
-                    write_length(SET, set.len(), &mut bytes)?;
+                    write_head(SET, set.len(), &mut bytes)?;
                     set.iter().try_for_each(|it| write_atom(it, &mut bytes))?;
                 }
                 Datum::Map(map) => {
-                    write_length(MAP, map.len(), &mut bytes)?;
+                    write_head(MAP, map.len(), &mut bytes)?;
                     for (key, value) in map {
                         match key {
                             Atom::String(key) => self.write_word(key, &mut bytes)?,
@@ -56,9 +59,10 @@ impl Words {
             let Atom::String(column) = self.read_atom(bytes)? else {
                 return None;
             };
-            let ([tag], all) = (take(bytes)?, 0..u16::from_le_bytes(take(bytes)?));
+            let (tag, count) = read_head(bytes)?;
+            let all = 0..count;
             let mut atom = || self.read_atom(bytes);
-            let datum = match (tag, all.end) {
+            let datum = match (tag, count) {
                 (SET, 1) => Datum::scalar(atom()?),
                 (SET, _) => Datum::Set(all.map(|_| atom()).collect::<Option<_>>()?),
                 _ => Datum::Map(all.map(|_| atom().zip(atom())).collect::<Option<_>>()?),
@@ -70,70 +74,89 @@ impl Words {
 
     fn write_word(&mut self, text: &Arc<str>, bytes: &mut Vec<u8>) -> Option<()> {
         let known = self.0.iter().position(|it| it == text);
-        let Ok(position) = u8::try_from(known.unwrap_or(self.0.len())) else {
-            return write_atom(&Atom::String(Arc::clone(text)), bytes);
-        };
+        let position = known.unwrap_or(self.0.len());
+        if position >= WORDS_MAX {
+            return write(STRING, text.as_bytes(), bytes);
+        }
         if known.is_none() {
             self.0.push(Arc::clone(text));
         }
-        bytes.extend([WORD, position]);
-        Some(())
+        write_head(WORD, position, bytes)
     }
 
     fn read_atom(&self, bytes: &mut &[u8]) -> Option<Atom> {
-        Some(match take(bytes)? {
-            [INTEGER] => Atom::Integer(i64::from_le_bytes(take(bytes)?)),
-            [REAL] => Atom::Real(Real::new(f64::from_le_bytes(take(bytes)?))?),
-            [BOOLEAN] => Atom::Boolean(take(bytes)? != [0]),
-            [UUID] => Atom::Uuid(Uuid::from_bytes(take(bytes)?)),
-            [WORD] => {
-                let [position] = take(bytes)?;
-                Atom::String(Arc::clone(self.0.get(usize::from(position))?))
+        let (tag, number) = read_head(bytes)?;
+        let mut content = || bytes.split_off(..number);
+        Some(match tag {
+            INTEGER => {
+                let mut all = [0; 8];
+                all.get_mut(..number)?.copy_from_slice(content()?);
+                Atom::Integer(i64::from_le_bytes(all))
             }
-            _ => {
-                let length = usize::from(u16::from_le_bytes(take(bytes)?));
-                str::from_utf8(bytes.split_off(..length)?).ok()?.into()
-            }
+            REAL => Atom::Real(Real::new(f64::from_le_bytes(content()?.try_into().ok()?))?),
+            BOOLEAN => Atom::Boolean(number != 0),
+            UUID => Atom::Uuid(Uuid::from_slice(content()?).ok()?),
+            WORD => Atom::String(Arc::clone(self.0.get(number)?)),
+            _ => str::from_utf8(content()?).ok()?.into(),
         })
     }
 }
 
 fn write_atom(atom: &Atom, bytes: &mut Vec<u8>) -> Option<()> {
     match atom {
-        Atom::Integer(it) => write(INTEGER, &it.to_le_bytes(), bytes),
-        Atom::Real(it) => write(REAL, &it.get().to_le_bytes(), bytes),
-        Atom::Boolean(it) => write(BOOLEAN, &[u8::from(*it)], bytes),
-        Atom::Uuid(it) => write(UUID, it.as_bytes(), bytes),
-        Atom::String(it) => {
-            write_length(STRING, it.len(), bytes)?;
-            bytes.extend_from_slice(it.as_bytes());
+        Atom::Integer(it) => {
+            let all = it.to_le_bytes();
+            let highest = all.iter().rposition(|byte| *byte != 0);
+            write(INTEGER, all.get(..=highest.unwrap_or(0))?, bytes)
         }
+        Atom::Real(it) => write(REAL, &it.get().to_le_bytes(), bytes),
+        Atom::Boolean(it) => write_head(BOOLEAN, usize::from(*it), bytes),
+        Atom::Uuid(it) => write(UUID, it.as_bytes(), bytes),
+        Atom::String(it) => write(STRING, it.as_bytes(), bytes),
+    }
+}
+
+fn write(tag: u8, content: &[u8], bytes: &mut Vec<u8>) -> Option<()> {
+    write_head(tag, content.len(), bytes)?;
+    bytes.extend_from_slice(content);
+    Some(())
+}
+
+fn write_head(tag: u8, number: usize, bytes: &mut Vec<u8>) -> Option<()> {
+    match u16::try_from(number).ok()?.to_le_bytes() {
+        [low @ ..ONE_BYTE, 0] => bytes.push(tag | low),
+        [low, 0] => bytes.extend([tag | ONE_BYTE, low]),
+        [low, high] => bytes.extend([tag | TWO_BYTES, low, high]),
     }
     Some(())
 }
 
-fn write_length(tag: u8, length: usize, bytes: &mut Vec<u8>) -> Option<()> {
-    write(tag, &u16::try_from(length).ok()?.to_le_bytes(), bytes);
-    Some(())
+/// Returns a tag and its number.
+fn read_head(bytes: &mut &[u8]) -> Option<(u8, usize)> {
+    let mut byte = || bytes.split_off_first().copied();
+    let head = byte()?;
+    let number = match head & !TAG {
+        ONE_BYTE => [byte()?, 0],
+        TWO_BYTES => [byte()?, byte()?],
+        low => [low, 0],
+    };
+    Some((head & TAG, u16::from_le_bytes(number).into()))
 }
 
-fn write(tag: u8, content: &[u8], bytes: &mut Vec<u8>) {
-    bytes.push(tag);
-    bytes.extend_from_slice(content);
-}
-
-fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
-    bytes.split_off(..N)?.try_into().ok()
-}
-
+/// The bits of a head that have its tag.
+const TAG: u8 = 7 << 5;
 const SET: u8 = 0;
-const MAP: u8 = 1;
-const INTEGER: u8 = 2;
-const REAL: u8 = 3;
-const BOOLEAN: u8 = 4;
-const UUID: u8 = 5;
-const STRING: u8 = 6;
-const WORD: u8 = 7;
+const MAP: u8 = 1 << 5;
+const INTEGER: u8 = 2 << 5;
+const REAL: u8 = 3 << 5;
+const BOOLEAN: u8 = 4 << 5;
+const UUID: u8 = 5 << 5;
+const STRING: u8 = 6 << 5;
+const WORD: u8 = 7 << 5;
+/// In the place of a head's number: it follows in one byte.
+const ONE_BYTE: u8 = 30;
+const TWO_BYTES: u8 = 31;
+const WORDS_MAX: usize = 256;
 /// Enough bytes for the interface of a pod.
 const USUAL_LENGTH: usize = 512;
 
@@ -160,5 +183,25 @@ mod tests {
             assert_eq!(words.pack(row), Some(bytes));
         }
         assert_eq!(words.0.len(), 256);
+    }
+
+    #[test]
+    fn small_numbers_and_lengths_take_few_bytes() {
+        let text = |length| Atom::from("x".repeat(length));
+        for (atom, length) in [
+            (Atom::Integer(0), 2),
+            (Atom::Integer(256), 3),
+            (Atom::Integer(-1), 9),
+            (text(29), 30),
+            (text(30), 32),
+            (text(255), 257),
+            (text(256), 259),
+        ] {
+            let (mut words, row) = (Words::default(), Row::new().with("a", Datum::scalar(atom)));
+            let bytes = words.pack(&row).unwrap();
+            // The name of the column and the head of its set take a byte each.
+            assert_eq!(bytes.len(), 2 + length, "{row:?}");
+            assert_eq!(words.unpack(&bytes), Some(row));
+        }
     }
 }
