@@ -20,10 +20,13 @@ mod replica;
 mod session;
 
 use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{Instrument, debug, info, info_span, warn};
 use weft_stream::internal::{PeerClock, Remotes, wait_for_peer};
@@ -36,7 +39,6 @@ use crate::client::session::{Command, Session};
 use crate::connection::ConnectOptions;
 use crate::error::Error;
 use crate::framing::{Framer, Limits};
-use crate::jsonrpc::Message;
 use crate::mailbox::Mailbox;
 use crate::monitor::MonitorTable;
 use crate::operation::{Operation, OperationResult};
@@ -48,7 +50,8 @@ pub use end::ClientEnd;
 /// A handle to a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Handle {
-    commands: mpsc::Sender<Command>,
+    /// Boxed, because even an idle channel has space for 64 values.
+    commands: mpsc::Sender<Box<Command>>,
     remote: Arc<str>,
     request_timeout: Duration,
     /// Reason for which there is no connection. Empty while there is one.
@@ -79,7 +82,7 @@ impl Handle {
             trouble: trouble_sender,
             is_loss_logged: true,
         };
-        tokio::spawn(task.run().instrument(span));
+        tokio::spawn(Box::new(task).run().instrument(span));
         Handle {
             commands: sender,
             remote: name,
@@ -145,7 +148,7 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         let ask = async {
             self.commands
-                .send(command(reply))
+                .send(Box::new(command(reply)))
                 .await
                 .map_err(|_| Error::Closed)?;
             answer.await.map_err(|_| Error::Closed)?
@@ -175,7 +178,7 @@ struct Task {
     session: Session,
     /// The session's time.
     clock: PeerClock,
-    commands: mpsc::Receiver<Command>,
+    commands: mpsc::Receiver<Box<Command>>,
     trouble: watch::Sender<String>,
     /// True if the log shows no connection, so that the next one is logged.
     is_loss_logged: bool,
@@ -189,7 +192,8 @@ enum End {
 }
 
 impl Task {
-    async fn run(mut self) {
+    /// Takes a box, because the future would have space for two copies of a plain `self`.
+    async fn run(mut self: Box<Self>) {
         let mut backoff = Backoff::new(self.options.backoff.0, self.options.backoff.1);
         let mut reported = Trouble::default();
         // A server that accepts and closes connections has a new problem each time.
@@ -240,7 +244,7 @@ impl Task {
         loop {
             tokio::select! {
                 () = tokio::time::sleep_until(end) => return Some(()),
-                command = self.commands.recv(), if self.session.has_room() => self.session.command(command?),
+                command = self.commands.recv(), if self.session.has_room() => self.session.command(*command?),
             }
         }
     }
@@ -251,8 +255,8 @@ impl Task {
             let Some(remote) = self.members.current() else {
                 return End::Closed;
             };
-            let connecting = weft_stream::dial(remote, tls, limit);
-            tokio::pin!(connecting);
+            // Boxed, so that the task does not keep the space of a TLS handshake.
+            let mut connecting = Box::pin(weft_stream::dial(remote, tls, limit));
             loop {
                 tokio::select! {
                     connected = &mut connecting => match connected {
@@ -260,7 +264,7 @@ impl Task {
                         Err(error) => return End::Lost(error.to_string()),
                     },
                     command = self.commands.recv(), if self.session.has_room() => match command {
-                        Some(command) => self.session.command(command),
+                        Some(command) => self.session.command(*command),
                         None => return End::Closed,
                     },
                 }
@@ -279,7 +283,6 @@ impl Task {
             Some(bytes_max) => Framer::for_rows(bytes_max),
             None => Framer::new(Limits::REPLIES),
         };
-        let mut input = vec![0; READ_BYTES];
         let mut output: Vec<u8> = Vec::new();
         let mut sent = 0_usize;
         // A request that takes longer to write than its answer may take has failed anyway.
@@ -298,15 +301,13 @@ impl Task {
             let deadline = self.session.deadline();
             let deadline = unread_at.map_or(deadline, |at| at.min(deadline));
             tokio::select! {
-                read = reader.read(&mut input) => {
+                read = read_into(&mut reader, |bytes| framer.push(bytes)) => {
                     let length = read.map_err(|error| error.to_string())?;
                     if length == 0 {
                         return Err("closed by the server".to_owned());
                     }
-                    framer.push(input.get(..length).unwrap_or_default());
                     while let Some(text) = framer.next_text().map_err(|error| error.to_string())? {
-                        let message = Message::parse(&text).map_err(|error| error.to_string())?;
-                        self.session.receive(message, self.clock.now())?;
+                        self.session.receive_text(&text, self.clock.now())?;
                     }
                     if framer.is_within_message() {
                         self.session.received_part(self.clock.now())?;
@@ -326,7 +327,7 @@ impl Task {
                     sent = sent.saturating_add(written);
                 }
                 command = self.commands.recv(), if self.session.has_room() => match command {
-                    Some(command) => self.session.command(command),
+                    Some(command) => self.session.command(*command),
                     None => break,
                 },
                 () = self.clock.sleep_towards(deadline) => {
@@ -342,12 +343,30 @@ impl Task {
         // error.
         let leave = async {
             writer.shutdown().await?;
-            while reader.read(&mut input).await? > 0 {}
+            while read_into(&mut reader, |_| ()).await? > 0 {}
             io::Result::Ok(())
         };
         let _left = tokio::time::timeout(LEAVE, leave).await;
         Ok(End::Closed)
     }
+}
+
+/// Passes some bytes to `take`, and returns their number, which is 0 at the end of the stream.
+/// Cancel-safe.
+///
+/// The buffer is on the stack, because a client has many connections, most of them idle.
+async fn read_into(
+    reader: &mut (impl AsyncRead + Unpin),
+    mut take: impl FnMut(&[u8]),
+) -> io::Result<usize> {
+    std::future::poll_fn(|context| {
+        let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut buffer);
+        ready!(Pin::new(&mut *reader).poll_read(context, &mut buffer))?;
+        take(buffer.filled());
+        Poll::Ready(Ok(buffer.filled().len()))
+    })
+    .await
 }
 
 /// Writes some of the bytes and returns their number. Without bytes it flushes earlier ones and
@@ -363,7 +382,21 @@ async fn write_or_flush(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) ->
 /// After a connection that lasted this long, the delay between attempts starts from its minimum
 /// again.
 const STABLE: Duration = Duration::from_secs(10);
-/// Small, since a client has many connections, most of them idle.
+/// Most bytes of one read.
 const READ_BYTES: usize = 8 << 10;
 /// Time for a server to close its end after the client has closed its own.
 const LEAVE: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_task_of_a_connection_fits_its_budget() {
+        fn future_size<F>(_: impl Fn(Box<Task>) -> F) -> usize {
+            size_of::<F>()
+        }
+        let bytes = size_of::<Task>() + future_size(Task::run);
+        assert!(bytes <= 2_000, "{bytes} bytes");
+    }
+}

@@ -8,7 +8,6 @@ use tokio::sync::{oneshot, watch};
 use crate::client::session::{Command, Session};
 use crate::error::Error;
 use crate::framing::{Framer, Limits};
-use crate::jsonrpc::Message;
 use crate::mailbox::Mailbox;
 use crate::monitor::{Event, MonitorTable};
 use crate::operation::{Operation, OperationResult};
@@ -69,8 +68,7 @@ impl ClientEnd {
     pub fn receive(&mut self, bytes: &[u8]) -> Result<Vec<u8>, String> {
         self.framer.push(bytes);
         while let Some(text) = self.framer.next_text().map_err(|error| error.to_string())? {
-            let message = Message::parse(&text).map_err(|error| error.to_string())?;
-            self.session.receive(message, self.now)?;
+            self.session.receive_text(&text, self.now)?;
             if let Ok(Ok(mailbox)) = self.monitor.try_recv() {
                 self.mailbox = Some(mailbox);
             }

@@ -16,6 +16,7 @@
 //! events for the reader. If the session has the only reference to a mailbox, the reader is gone.
 
 mod answer;
+mod schemas;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -81,7 +82,8 @@ pub(super) struct Session {
     waiting: VecDeque<Command>,
     /// Requests sent and not answered, by id.
     pending: BTreeMap<u64, Pending>,
-    monitors: BTreeMap<u64, MonitorState>,
+    /// Boxed, because most sessions have one monitor, and a tree allocates space for eleven.
+    monitors: BTreeMap<u64, Box<MonitorState>>,
     locks: BTreeMap<String, watch::Sender<bool>>,
     method: Method,
     next_id: u64,
@@ -362,7 +364,7 @@ impl Session {
                     reply: Some(reply),
                     is_live: false,
                 };
-                self.monitors.insert(id, monitor);
+                self.monitors.insert(id, Box::new(monitor));
                 self.ask_for_monitor(id);
             }
             Command::Lock { name, mode, reply } => {
@@ -385,14 +387,39 @@ impl Session {
         }
     }
 
-    /// Handles a message from the server.
+    /// Handles the text of a message from the server.
     ///
     /// # Errors
     /// If the server broke the protocol. The caller closes the connection.
-    pub(super) fn receive(&mut self, message: Message, now: Instant) -> Result<(), String> {
+    pub(super) fn receive_text(&mut self, text: &[u8], now: Instant) -> Result<(), String> {
+        let awaited = match self.pending.first_key_value() {
+            Some((id, Pending::Schema)) => Some(*id),
+            _ => None,
+        };
+        if let Some(id) = awaited
+            && let Some(schema) = schemas::recall(id, text)
+        {
+            self.note_message(now);
+            self.pending.remove(&id);
+            self.adopt(schema);
+            return Ok(());
+        }
+        let message = Message::parse(text).map_err(|error| error.to_string())?;
+        self.receive(message, now)?;
+        if let (Some(id), State::Ready, Some(schema)) = (awaited, self.state, &self.schema) {
+            schemas::remember(id, text, schema);
+        }
+        Ok(())
+    }
+
+    fn note_message(&mut self, now: Instant) {
         self.last_heard = now;
         self.is_probed = false;
         self.message_began = None;
+    }
+
+    fn receive(&mut self, message: Message, now: Instant) -> Result<(), String> {
+        self.note_message(now);
         self.handle(message, now)?;
         let waited = now.saturating_duration_since(self.connected_at);
         if self.state == State::Greeting && waited >= self.message_time {

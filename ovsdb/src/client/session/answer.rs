@@ -5,15 +5,13 @@
 //! to close the connection. A monitor's first answer updates its *replica*, the copy of the rows,
 //! and becomes an event in its *mailbox*, the queue to the reader.
 
-use std::collections::HashMap;
-use std::hash::BuildHasher as _;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use tracing::{debug, warn};
 use uuid::Uuid;
 
-use crate::client::session::{Method, Pending, Session, transaction_id};
+use crate::client::session::{Method, Pending, Session, schemas, transaction_id};
 use crate::error::{Error, TransactionError};
 use crate::monitor::Event;
 use crate::notation;
@@ -104,7 +102,12 @@ impl Session {
                 ));
             }
         };
-        let schema = shared(&json)?;
+        self.adopt(schemas::shared(&json)?);
+        Ok(())
+    }
+
+    /// Takes the server's schema, which makes the session ready.
+    pub(super) fn adopt(&mut self, schema: Arc<DatabaseSchema>) {
         match &self.schema {
             Some(known) if *known == schema => {}
             known => {
@@ -119,7 +122,6 @@ impl Session {
             }
         }
         self.resume();
-        Ok(())
     }
 
     /// Fails waiting commands, because the server has only the databases in this answer. Then ends
@@ -292,24 +294,4 @@ impl Session {
             | Operation::Assert { .. } => Ok(OperationResult::Empty),
         }
     }
-}
-
-/// Parses a schema, unless another connection has it. The nodes of a cluster mostly have the same,
-/// and Open vSwitch's takes 130 kB.
-fn shared(json: &Value) -> Result<Arc<DatabaseSchema>, String> {
-    static KNOWN: LazyLock<Mutex<HashMap<u64, Weak<DatabaseSchema>>>> =
-        LazyLock::new(Mutex::default);
-    // The map is consistent at every step, so a panic elsewhere does not matter.
-    let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    // The hash has a random key, so that no server can aim at the schema of another.
-    let hasher = known().hasher().clone();
-    let hash = hasher.hash_one(json.to_string());
-    if let Some(same) = known().get(&hash).and_then(Weak::upgrade) {
-        return Ok(same);
-    }
-    let schema = Arc::new(DatabaseSchema::from_json(json).map_err(|error| error.to_string())?);
-    let mut known = known();
-    known.retain(|_, it| it.strong_count() > 0);
-    known.insert(hash, Arc::downgrade(&schema));
-    Ok(schema)
 }

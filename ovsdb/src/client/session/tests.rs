@@ -451,3 +451,32 @@ fn a_server_has_a_limited_time_for_a_message_and_for_its_schema() {
     let error = echo(&mut client.session, 30).expect_err("no schema came");
     assert!(error.contains("schema within 30 s"), "{error}");
 }
+
+#[test]
+fn a_remembered_schema_is_taken_only_from_the_reply_to_the_pending_request() {
+    let reply = |id: u64| {
+        let (id, result) = (json!(id), Ok(schema().to_json()));
+        Message::Response { id, result }.to_text()
+    };
+    let mut clients = [(); 3].map(|()| Client::new());
+    let [first, second, reconnected] = &mut clients;
+    for client in [first, second] {
+        let _answer = client.monitor();
+        client.session.connected(client.now);
+        client
+            .session
+            .receive_text(&reply(1), client.now)
+            .expect("fits");
+        let methods = Vec::from_iter(client.sent().into_iter().map(|it| it.0));
+        assert_eq!(methods, ["get_schema", "monitor_cond_since"]);
+        assert!(schemas::recall(1, &reply(1)).is_some());
+    }
+    let Client { session, now } = reconnected;
+    session.connected(*now);
+    session.disconnected("pulled the plug");
+    session.connected(*now);
+    for (id, is_ready) in [(1, false), (2, true)] {
+        session.receive_text(&reply(id), *now).expect("fits");
+        assert_eq!(session.is_ready(), is_ready);
+    }
+}
