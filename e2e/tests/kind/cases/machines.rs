@@ -97,9 +97,7 @@ fn start(shape: &'static Shape, version: Version, keys: &[(&str, &str)]) -> Resu
         cluster.kubectl("delete jobs,pods -n weft-system --all")?;
     }
     // Without a network, each case would fail only after its whole time limit.
-    let is_up = ["Ready", "NetworkUnavailable=false"]
-        .iter()
-        .try_for_each(|it| cluster.wait(&format!("wait --for=condition={it} nodes --all")));
+    let is_up = STAGES.iter().try_for_each(|it| cluster.wait(it));
     if is_up.is_err() {
         report::write(&cluster, &folder().join(shape.name));
         cluster.stop();
@@ -136,6 +134,13 @@ pub(crate) fn removal_leaves_nothing_on_the_machines(cluster: &Cluster) -> Resul
     Ok(())
 }
 
+/// The stages of an installation. Each has its own time limit, because it takes minutes on an
+/// emulated node with firewalld.
+const STAGES: [&str; 3] = [
+    "rollout status -n weft-system deployment/weft",
+    "wait --for=condition=Ready nodes --all",
+    "wait --for=condition=NetworkUnavailable=false nodes --all",
+];
 const WITH_FIREWALL: Profile = Profile {
     network: NetworkService::NetworkManager,
     runtime: "crun",
