@@ -214,7 +214,7 @@ impl Lab {
         commands: &str,
     ) -> anyhow::Result<String> {
         // ovn-nbctl does not wait until the database has started.
-        self.nb.transact(Vec::new()).await?;
+        self.await_database().await?;
         let mut nbctl = tokio::process::Command::new("ovn-nbctl");
         let timeout = scaled(PATIENCE).as_secs();
         nbctl
@@ -230,6 +230,16 @@ impl Lab {
             );
         }
         Ok(String::from_utf8(output.stdout)?)
+    }
+
+    /// Waits until the database answers.
+    async fn await_database(&self) -> anyhow::Result<()> {
+        match self.nb.transact(Vec::new()).await {
+            // Just after a restart, the client may still have had its connection to the old server.
+            Err(weft_ovsdb::Error::Disconnected { .. }) => self.nb.transact(Vec::new()).await?,
+            answer => answer?,
+        };
+        Ok(())
     }
 
     /// Writes a manifest file, or removes it if it exists.
