@@ -366,6 +366,7 @@ fn is_expected(line: &str) -> bool {
     is_about_the_machine
         || is_summary
         || is_about_removed_veth(line)
+        || is_about_packet_for_closed_session(line)
         || EXPECTED.iter().any(|text| line.contains(text))
 }
 
@@ -381,6 +382,14 @@ fn is_about_removed_veth(line: &str) -> bool {
             message.trim_end_matches(')').ends_with("No such device")
                 && message.split([' ', ':']).any(is_veth)
         })
+}
+
+/// Returns whether a handler of the kernel's upcalls has sent a packet to a controller that has just
+/// ended. If the main thread notices the end first, the line has no thread's name.
+fn is_about_packet_for_closed_session(line: &str) -> bool {
+    line.contains("|rconn(handler")
+        && line.contains("|WARN|br-int<->unix#")
+        && line.ends_with("connection dropped (Broken pipe)")
 }
 
 /// Returns whether a line is about a packet from a port whose removal the log has. A bridge with
@@ -529,7 +538,7 @@ const EXPECTED: &[&str] = &[
     // plugin do so when they are done.
     "|jsonrpc|WARN|unix#",
     "|reconnect|WARN|unix#",
-    // ovs-ofctl disconnects while the switch still sends to it.
+    // ovs-ofctl or a controller disconnects while the switch still sends to it.
     "|rconn|WARN|br-int<->unix#",
     // A switch that has just started has no tunnel option map yet, and drops the packets of its
     // peers.
@@ -590,6 +599,21 @@ mod tests {
         let left =
             format!("now|00042|bridge|WARN|could not open network device {veth} (No such device)");
         assert!(!is_expected(&left), "a port has outlived its veth");
+    }
+
+    #[test]
+    fn a_handler_may_only_find_a_local_session_closed() {
+        for (message, expected) in [
+            ("unix#0: connection dropped (Broken pipe)", true),
+            ("unix#0: connection dropped (Protocol error)", false),
+            (
+                "ssl:192.0.2.1:6653: connection dropped (Broken pipe)",
+                false,
+            ),
+        ] {
+            let line = format!("now|00007|rconn(handler1)|WARN|br-int<->{message}");
+            assert_eq!(is_expected(&line), expected, "{line}");
+        }
     }
 
     #[test]
