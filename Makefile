@@ -52,7 +52,7 @@ e2e-migration: ## the same cluster, moved from a routed network with kube-proxy 
 	@$(SETUP) build kind -- cargo xtask e2e --migration $(CASES)
 
 e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the released manifest and the kernel datapath (CASES=word selects some)
-	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(CASES)
+	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(VM) $(CASES)
 
 e2e-neutron: ## OpenStack's Neutron drives weft on three nodes, and packets check what it has created
 	@$(SETUP) build fabric test vm neutron -- env WEFT_CASES=neutron cargo xtask e2e-kernel $(VM)

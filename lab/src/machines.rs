@@ -4,7 +4,7 @@
 //! debian.rs: packages ─────────┐            sandbox.rs: namespaces without a link to other networks
 //! kubernetes.rs: kind's image ─┼─▶ disk.rs     ├─ network.rs: a bridge, its router, outside clients
 //! lab/guest, weft's images ────┘      │        ├─ control_plane.rs: plain processes
-//!                                     └───────▶└─ guest.rs: qemu, one for each node
+//!                                     └───────▶└─ guest.rs: the nodes, each run by engine.rs
 //! ```
 //!
 //! The control plane runs outside the guests, because an emulated one is too slow. A control-plane
@@ -18,11 +18,13 @@
 mod control_plane;
 mod debian;
 mod disk;
+mod engine;
 mod guest;
 mod kubernetes;
 mod network;
 mod sandbox;
 
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, thread};
 
@@ -31,6 +33,7 @@ use anyhow::{Context as _, Result, bail};
 use self::control_plane::ControlPlane;
 use self::disk::Disk;
 pub use self::disk::Image;
+pub use self::engine::Engine;
 use self::guest::Guest;
 pub use self::guest::{NetworkService, Profile};
 use self::kubernetes::Kubernetes;
@@ -56,8 +59,8 @@ pub struct Shape {
 pub struct Settings {
     /// Folder for the disk, for its parts, and for the state of the cluster.
     pub folder: PathBuf,
-    /// qemu's options that choose the accelerator and the processor.
-    pub processor: Vec<String>,
+    /// The program that runs the nodes.
+    pub engine: Engine,
     /// Images that every node has.
     pub images: Vec<Image>,
 }
@@ -103,7 +106,7 @@ impl Machines {
         let machines = machines(Sandbox::create(&folder)?);
         fs::write(folder.join(LOADED), disk::versions(&settings.images)?)?;
         machines.sandbox.enter()?;
-        machines.create(&kubernetes, &disk, &settings.processor)?;
+        machines.create(&kubernetes, &disk, &settings.engine)?;
         fs::write(folder.join(SHAPE), format!("{shape:?}"))?;
         Ok(machines)
     }
@@ -113,12 +116,13 @@ impl Machines {
         self.has_new_images
     }
 
-    fn create(&self, kubernetes: &Kubernetes, disk: &Disk, processor: &[String]) -> Result<()> {
+    fn create(&self, kubernetes: &Kubernetes, disk: &Disk, engine: &Engine) -> Result<()> {
         tell(&format!("booting the cluster {}", self.shape.name));
         network::create(&self.sandbox, self.shape.nodes.len())?;
-        guest::prepare_logins(&self.sandbox, disk, self.shape.nodes.len())?;
+        symlink(&disk.folder, self.sandbox.folder().join("disk"))?;
+        guest::prepare_logins(&self.sandbox, self.shape.nodes.len())?;
         for guest in self.guests() {
-            guest.power_on(disk, processor)?;
+            guest.power_on(engine)?;
         }
         let control_plane = ControlPlane::start(&self.sandbox, kubernetes, self.shape.is_kubeadm)?;
         at_once(self.guests(), |guest| {

@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use nix::sched::{CpuSet, sched_getaffinity};
+use nix::unistd::Pid;
 
 /// Returns a command that is killed after ten minutes, or when the thread that started it ends.
 pub fn program(name: impl AsRef<OsStr>) -> Command {
@@ -24,6 +26,16 @@ pub fn shell(folder: &Path, script: &str) -> Command {
     shell.args(["-euo", "pipefail", "-c", script, "bash"]);
     shell.current_dir(folder);
     shell
+}
+
+/// Returns the words that keep a command on one processor. Consecutive numbers get different ones.
+///
+/// User-Mode Linux and its programs take turns. On one processor, that costs a fifth less.
+pub fn on_one_processor(number: usize) -> Result<[String; 3]> {
+    let allowed = sched_getaffinity(Pid::this())?;
+    let allowed = (0..CpuSet::count()).filter(|it| allowed.is_set(*it) == Ok(true));
+    let processor = allowed.cycle().nth(number).context("a processor")?;
+    Ok(["taskset", "--cpu-list", &processor.to_string()].map(str::to_owned))
 }
 
 /// Runs a program and returns its standard output. The error has all of its output.

@@ -10,17 +10,17 @@ use crate::images::{self, Profile};
 use crate::process::run as run_command;
 use crate::{cargo, old_programs, vm};
 
-/// Runs all cases, or only those with one of these words in their names.
-pub(crate) fn run(root: &Path, cases: &[String]) -> Result<()> {
+/// Runs all cases, or only those with one of these words in their names. With `qemu`, the nodes
+/// boot the distribution's kernel even without KVM.
+pub(crate) fn run(root: &Path, qemu: bool, cases: &[String]) -> Result<()> {
     images::build(root, &cargo::target(root), Profile::Dev)?;
     // All groups share one disk, so it has these images even if no case upgrades.
     images::build_previous(root, old_programs::PREVIOUS)?;
-    let accelerator = vm::working_accelerator(root)?;
-    println!("-- the nodes run on {accelerator}");
+    let (variable, engine) = vm::engine_of_nodes(root, qemu)?;
     let mut test = cargo::with_root_runner(root);
     test.args("test --locked --workspace --test kind --".split(' '));
     test.args(cases).env("WEFT_SUITE", "machines");
-    let outcome = run_command(test.env("WEFT_QEMU", accelerator.options_of_node().join(" ")));
+    let outcome = run_command(test.env(variable, engine));
     outcome.and(reclaim(root))
 }
 

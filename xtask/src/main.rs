@@ -156,6 +156,9 @@ enum Task {
     /// Run the cluster tests on virtual machines, with the released manifest and the kernel
     /// datapath
     E2eMachines {
+        /// Boot the distribution's kernel in qemu even if /dev/kvm does not work
+        #[arg(long)]
+        qemu: bool,
         /// Names of cases, or parts of names
         cases: Vec<String>,
     },
@@ -233,7 +236,7 @@ fn main() -> ExitCode {
             };
             e2e::run(&root, &suite, &cases)
         }
-        Task::E2eMachines { cases } => machines::run(&root, &cases),
+        Task::E2eMachines { qemu, cases } => machines::run(&root, qemu, &cases),
         Task::E2eKernel {
             settings, cases, ..
         } => cases::on_kernel(&root, &settings, &cases),

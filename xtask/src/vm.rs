@@ -77,12 +77,32 @@ impl Settings {
         } else if self.user_mode {
             Engine::UserMode
         } else {
-            match working_accelerator(root)? {
-                Accelerator::Emulation if !self.qemu => Engine::UserMode,
-                accelerator => Engine::Qemu(accelerator),
-            }
+            fastest_engine(root, self.qemu)?
         })
     }
+}
+
+/// Returns the variable that tells the cluster tests how to run their nodes, and its value.
+pub(crate) fn engine_of_nodes(root: &Path, qemu: bool) -> Result<(&'static str, OsString)> {
+    Ok(match fastest_engine(root, qemu)? {
+        Engine::Qemu(accelerator) => {
+            println!("-- the nodes run on {accelerator}");
+            ("WEFT_QEMU", accelerator.options_of_node().join(" ").into())
+        }
+        Engine::UserMode => {
+            let program = user_mode::program_of_nodes()?;
+            println!("-- the nodes run on {}", program.display());
+            ("WEFT_USER_MODE_LINUX", program.into())
+        }
+    })
+}
+
+/// Returns qemu with KVM if that works. Otherwise returns User-Mode Linux, unless `qemu` is true.
+fn fastest_engine(root: &Path, qemu: bool) -> Result<Engine> {
+    Ok(match working_accelerator(root)? {
+        Accelerator::Emulation if !qemu => Engine::UserMode,
+        accelerator => Engine::Qemu(accelerator),
+    })
 }
 
 /// Runs each command in a separate machine, all at the same time, in the repository's folder. Fails
@@ -121,7 +141,7 @@ pub(crate) fn run(
 }
 
 /// Returns KVM if a small machine boots with it, and otherwise emulation.
-pub(crate) fn working_accelerator(root: &Path) -> Result<Accelerator> {
+fn working_accelerator(root: &Path) -> Result<Accelerator> {
     let accelerator = Accelerator::of_this_machine();
     if accelerator != Accelerator::Kvm {
         return Ok(accelerator);

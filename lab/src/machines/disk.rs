@@ -24,7 +24,7 @@ pub struct Image {
 /// A folder with `disk`, `kernel`, `initrd`, and the `key` that logs in as root.
 #[derive(Debug)]
 pub(super) struct Disk {
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
 impl Disk {
@@ -51,11 +51,6 @@ impl Disk {
             run(&mut shell(folder, PACK)).map(drop)
         })?;
         Ok(Disk { folder })
-    }
-
-    /// Returns the path of one of its files.
-    pub(super) fn file(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
     }
 }
 

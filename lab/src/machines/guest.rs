@@ -1,4 +1,4 @@
-//! One virtual machine: its qemu, its login, and its way into the cluster.
+//! One virtual machine: its start, its login, and its way into the cluster.
 //!
 //! All guests have the same disk, and each writes to a temporary copy. The kernel's command line
 //! selects the network service. The rest of a [`Profile`] is written when the guest joins.
@@ -7,17 +7,15 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 
 use super::control_plane::Credentials;
-use super::disk::Disk;
+use super::engine::Engine;
 use super::network;
 use super::sandbox::Sandbox;
-use crate::program::{PATIENCE, eventually, program, run, shell};
+use crate::program::{eventually, program, run, shell};
 
 /// Properties in which nodes differ.
 #[derive(Debug)]
@@ -51,9 +49,7 @@ pub(super) struct Guest<'a> {
 }
 
 /// Writes the script `ssh`, which logs in to a guest by its name.
-pub(super) fn prepare_logins(sandbox: &Sandbox, disk: &Disk, guests: usize) -> Result<()> {
-    // The next disk has another key, and may be built while this cluster is kept.
-    fs::copy(disk.file("key"), sandbox.folder().join("key"))?;
+pub(super) fn prepare_logins(sandbox: &Sandbox, guests: usize) -> Result<()> {
     let mut configuration = SSH.to_owned();
     for number in 1..=guests {
         let address = network::address(number);
@@ -68,28 +64,16 @@ impl Guest<'_> {
         format!("n{}", self.number)
     }
 
-    /// Starts qemu. `processor` has its options for the accelerator and the processor.
-    pub(super) fn power_on(&self, disk: &Disk, processor: &[String]) -> Result<()> {
-        let (name, tap) = (self.name(), network::tap(self.number));
+    /// Starts the machine.
+    pub(super) fn power_on(&self, engine: &Engine) -> Result<()> {
+        let name = self.name();
         let mut kernel_line = format!("{KERNEL_LINE} systemd.hostname={name}");
         let others = SERVICES.iter().filter(|it| it.0 != self.profile.network);
         for unit in others.flat_map(|(_, units)| units.split(' ')) {
             write!(kernel_line, " systemd.mask={unit}")?;
         }
-        let file = |name| disk.file(name).display().to_string();
-        let mac = network::mac(self.number);
-        let options = [
-            ("-kernel", file("kernel")),
-            ("-initrd", file("initrd")),
-            ("-append", kernel_line),
-            ("-drive", format!("{DRIVE},file={}", file("disk"))),
-            ("-netdev", format!("{TAP},ifname={tap}")),
-            ("-device", format!("{INTERFACE},mac={mac}")),
-            ("-qmp", format!("unix:{name}.qmp,server=on,wait=off")),
-        ];
-        let options = options.iter().flat_map(|(option, value)| [*option, value]);
-        let words = QEMU.split(' ').chain(processor.iter().map(String::as_str));
-        self.sandbox.start_daemon(&name, words.chain(options))
+        let command = engine.command(self.number, &kernel_line)?;
+        self.sandbox.start_daemon(&name, command)
     }
 
     /// Waits for the first boot, applies the profile, and starts the kubelet.
@@ -135,15 +119,9 @@ END
 
     /// Writes the files to the disk, resets the machine, and waits until it has booted.
     pub(super) fn reboot(&self) -> Result<()> {
-        let before = self.run(&format!("sync; {BOOT_ID}"))?;
-        run(self.ssh().args(["-O", "exit"]))?;
-        let mut monitor =
-            UnixStream::connect(self.sandbox.socket(&format!("{}.qmp", self.name())))?;
-        monitor.set_read_timeout(Some(PATIENCE))?;
-        monitor.write_all(br#"{"execute": "qmp_capabilities"} {"execute": "system_reset"}"#)?;
-        let mut replies = BufReader::new(monitor).lines().map_while(Result::ok);
-        let is_reset = replies.any(|line| line.contains("\"RESET\""));
-        ensure!(is_reset, "qemu has not reset {}", self.name());
+        let before = self.run(BOOT_ID)?;
+        // The command ends with an error, once the new kernel refuses its connection.
+        let _lost = self.run(RESET);
         self.await_boot(&before)
     }
 
@@ -164,15 +142,10 @@ END
 }
 
 const BOOT_ID: &str = "cat /proc/sys/kernel/random/boot_id";
-/// One processor, because emulated ones slow each other down. The console goes to qemu's log.
-const QEMU: &str = "qemu-system-x86_64 -no-user-config -nodefaults -machine q35 -m 1536 -display none -serial stdio -device virtio-rng-pci";
-const DRIVE: &str = "if=virtio,format=raw,snapshot=on";
-const TAP: &str = "tap,id=lan,script=no,downscript=no";
-const INTERFACE: &str = "virtio-net-pci,netdev=lan,romfile=";
-/// The second line saves work of an emulated processor. Without random addresses, qemu reuses its
-/// translations of a program. Without precise timers, Go programs cause far fewer interrupts.
-const KERNEL_LINE: &str = "root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 systemd.ssh_auto=no \
-    nokaslr norandmaps highres=off preempt=none nowatchdog mitigations=off init_on_alloc=0 audit=0 cryptomgr.notests tsc=reliable";
+/// Restarts the kernel, and stops no service. User-Mode Linux cannot open its port on the bridge
+/// again unless it has closed it.
+const RESET: &str = "sync; ip link set eth0 down; reboot --force --force --no-sync";
+const KERNEL_LINE: &str = "rw quiet net.ifnames=0 systemd.ssh_auto=no init_on_alloc=0 audit=0";
 /// The units of each network service.
 const SERVICES: [(NetworkService, &str); 3] = [
     (NetworkService::Ifupdown, "networking.service"),
@@ -188,7 +161,7 @@ const SERVICES: [(NetworkService, &str); 3] = [
 /// All commands for a guest share one connection, because an emulated login takes seconds. Host
 /// keys prove nothing here: the network has no other members.
 const SSH: &str = "User root
-IdentityFile key
+IdentityFile disk/key
 IdentitiesOnly yes
 IdentityAgent none
 BatchMode yes
@@ -197,6 +170,8 @@ StrictHostKeyChecking no
 UserKnownHostsFile /dev/null
 KexAlgorithms curve25519-sha256
 ConnectTimeout 60
+ServerAliveInterval 5
+ServerAliveCountMax 120
 ControlMaster auto
 ControlPath %n.ssh
 ControlPersist yes

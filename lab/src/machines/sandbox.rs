@@ -40,7 +40,8 @@ impl Sandbox {
             folder: folder.to_owned(),
             holder,
         };
-        let is_holder = name == "unshare\n" && identity(&sandbox.socket("")) == identity(folder);
+        let is_holder =
+            name == "unshare\n" && identity(&sandbox.folder_of_holder()) == identity(folder);
         is_holder.then_some(sandbox)
     }
 
@@ -83,9 +84,9 @@ impl Sandbox {
         self.folder.join("logs")
     }
 
-    /// Returns a path of a file in the folder that is short enough for the address of a socket.
-    pub(super) fn socket(&self, name: &str) -> PathBuf {
-        format!("/proc/{}/cwd/{name}", self.holder).into()
+    /// Returns a path of the folder that exists only while the holder runs.
+    fn folder_of_holder(&self) -> PathBuf {
+        format!("/proc/{}/cwd", self.holder).into()
     }
 
     /// Returns the ID of a process in its network namespace.
@@ -95,7 +96,7 @@ impl Sandbox {
 
     /// Writes a shell script into the folder. It runs there, and only while the sandbox exists.
     pub(super) fn write_script(&self, name: &str, text: &str) -> Result<()> {
-        let (file, folder) = (self.folder.join(name), self.socket(""));
+        let (file, folder) = (self.folder.join(name), self.folder_of_holder());
         let check = format!("[ . -ef {} ] || {{ {GONE}; }}", folder.display());
         let script = format!("#!/bin/sh\ncd \"$(dirname \"$0\")\"\n{check}\n{text}\n");
         fs::write(&file, script)?;

@@ -19,10 +19,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use nix::{
-    sched::{CpuSet, sched_getaffinity},
-    unistd::Pid,
-};
+use weft_lab::program::on_one_processor;
 
 use super::guest;
 
@@ -224,15 +221,8 @@ impl Machine {
 
     fn add_user_mode(&self, command: &mut Command, kernel_line: &str) -> Result<()> {
         let name = self.initramfs.file_name().context("a file")?;
-        // The kernel and its programs take turns. On one processor, that costs a fifth less.
-        let allowed = sched_getaffinity(Pid::this())?;
-        let allowed = (0..CpuSet::count()).filter(|it| allowed.is_set(*it) == Ok(true));
-        let processor = allowed
-            .cycle()
-            .nth(self.slot.into())
-            .context("a processor")?;
         command
-            .args(["taskset", "--cpu-list", &processor.to_string()])
+            .args(on_one_processor(self.slot.into())?)
             .arg(&self.kernel)
             .args(kernel_line.split(' '))
             .args(["seccomp=on", "con=null", "ssl0=null,fd:2", "ssl1=null,fd:1"])

@@ -18,16 +18,27 @@ use weft_lab::{DEBIAN_MIRROR, cache};
 
 use super::kernel::{field, output};
 
-/// Returns the kernel's program. It is built once for each user and list of options.
+/// Returns the kernel for the packet cases.
 pub(super) fn program() -> Result<PathBuf> {
-    let folder = cache::for_all_clones("user-mode-linux", OPTIONS, |folder| {
+    build("user-mode-linux", OPTIONS)
+}
+
+/// Returns the kernel for the nodes of a Kubernetes cluster. It is a second one, so that CI does
+/// not have to compile disks and resource limits.
+pub(super) fn program_of_nodes() -> Result<PathBuf> {
+    build("user-mode-node", &[OPTIONS, OPTIONS_OF_NODES].concat())
+}
+
+/// Returns the program of a kernel. It is built once for each user and list of options.
+fn build(name: &str, options: &str) -> Result<PathBuf> {
+    let folder = cache::for_all_clones(name, options, |folder| {
         println!(
-            "-- building User-Mode Linux in {}, once; it takes 7 to 12 minutes on two cores",
+            "-- building User-Mode Linux in {}, once; it takes 7 to 15 minutes on two cores",
             folder.display()
         );
         let work = folder.join("work");
         let sources = fetch(&work)?;
-        compile(&sources)?;
+        compile(&sources, options)?;
         fs::rename(sources.join("linux"), folder.join("linux"))?;
         Ok(fs::remove_dir_all(work)?)
     })?;
@@ -64,21 +75,21 @@ fn fetch(work: &Path) -> Result<PathBuf> {
     Ok(work.join("sources"))
 }
 
-fn compile(sources: &Path) -> Result<()> {
+fn compile(sources: &Path, options: &str) -> Result<()> {
     let make = |words: &[&str]| {
         let mut make = Command::new("make");
         // The variables of `make e2e-kernel` are not for this build.
         make.env_remove("MAKEFLAGS").current_dir(sources);
         output(make.arg("ARCH=um").args(words))
     };
-    fs::write(sources.join("options"), OPTIONS)?;
+    fs::write(sources.join("options"), options)?;
     make(&["KCONFIG_ALLCONFIG=options", "allnoconfig"])?;
     let chosen = fs::read_to_string(sources.join(".config"))?;
     let is_lost = |it: &&str| !it.starts_with('#') && !chosen.lines().any(|line| line == *it);
-    let lost = Vec::from_iter(OPTIONS.lines().filter(is_lost));
+    let lost = Vec::from_iter(options.lines().filter(is_lost));
     // A new version drops options that are gone, and those with a new dependency.
     if !lost.is_empty() {
-        println!("warning: this Linux ignores {lost:?}; update xtask/src/vm/user_mode.config");
+        println!("warning: this Linux ignores {lost:?}; update xtask/src/vm/*.config");
     }
     ensure!(
         !lost.contains(&"CONFIG_OPENVSWITCH=y"),
@@ -90,6 +101,7 @@ fn compile(sources: &Path) -> Result<()> {
 }
 
 const OPTIONS: &str = include_str!("user_mode.config");
+const OPTIONS_OF_NODES: &str = include_str!("user_mode_node.config");
 const SUITE: &str = "trixie-backports";
 const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const UNPACK: &str = "dpkg-deb --extract ./*.deb package

@@ -8,9 +8,11 @@
 use std::env;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use weft_lab::IMAGES;
-use weft_lab::machines::{Image, Machines, NetworkService, POD_NETWORKS, Profile, Settings, Shape};
+use weft_lab::machines::{
+    Engine, Image, Machines, NetworkService, POD_NETWORKS, Profile, Settings, Shape,
+};
 
 use super::faults::configure;
 use super::install;
@@ -107,7 +109,11 @@ fn start(shape: &'static Shape, version: Version, keys: &[(&str, &str)]) -> Resu
 }
 
 fn settings() -> Result<Settings> {
-    let processor = env::var("WEFT_QEMU").context("WEFT_QEMU is not set: run make e2e-machines")?;
+    let engine = match (env::var("WEFT_QEMU"), env::var_os("WEFT_USER_MODE_LINUX")) {
+        (Ok(options), _) => Engine::Qemu(options.split(' ').map(str::to_owned).collect()),
+        (_, Some(program)) => Engine::UserMode(program.into()),
+        _ => bail!("neither WEFT_QEMU nor WEFT_USER_MODE_LINUX is set: run make e2e-machines"),
+    };
     let folder = env::var_os("WEFT_LAB").map(PathBuf::from);
     let manifest = Version::Current.released("weft.yaml")?;
     let image = |local: &str, alias: Option<&str>| Image {
@@ -118,7 +124,7 @@ fn settings() -> Result<Settings> {
     images.extend(PREVIOUS.map(|it| image(it, None)));
     Ok(Settings {
         folder: folder.unwrap_or_else(|| root().join("target/machines")),
-        processor: processor.split(' ').map(str::to_owned).collect(),
+        engine,
         images,
     })
 }
