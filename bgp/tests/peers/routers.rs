@@ -7,6 +7,7 @@ use anyhow::Result;
 use ipnet::IpNet;
 use weft_bgp::internal::{Bfd, Password, Peer, PeerAsn, Route, Speaker};
 use weft_fabric::internal::{Neighbour, RouterBfd, RouterKind};
+use weft_fabric::patience::scaled;
 
 use crate::network::{
     Network, ROUTER, ROUTER_ASN, SPEAKER, SPEAKER_ASN, await_problem, await_status, ip, net, peer,
@@ -213,7 +214,7 @@ async fn routes_outlast_a_killed_speaker_with_bfd(kind: RouterKind) -> Result<()
     };
     let router = network.router(kind, &[neighbour]).await?;
     let peer = Peer {
-        bfd: Some(BFD),
+        bfd: Some(bfd()),
         ..graceful()
     };
     let speaker = start(peer.clone(), &[kept(), outdated()]);
@@ -257,7 +258,7 @@ async fn bfd_ends_the_session_with_a_silent_router(kind: RouterKind) -> Result<(
             is_multihop,
             bfd: Some(Bfd {
                 is_passive: name == "other",
-                ..BFD
+                ..bfd()
             }),
             ..peer(if source.is_ipv4() {
                 v4(ROUTER)
@@ -319,10 +320,14 @@ fn outdated() -> IpNet {
     net("10.2.0.0/24")
 }
 
-const BFD: Bfd = Bfd {
-    receive_interval: Duration::from_millis(300),
-    transmit_interval: Duration::from_millis(300),
-    detect_multiplier: 3,
-    is_passive: false,
-    minimum_ttl: None,
-};
+/// The longer interval of both sides counts. So on a slow machine, neither raises a false alarm.
+fn bfd() -> Bfd {
+    let interval = scaled(Duration::from_millis(300));
+    Bfd {
+        receive_interval: interval,
+        transmit_interval: interval,
+        detect_multiplier: 3,
+        is_passive: false,
+        minimum_ttl: None,
+    }
+}
