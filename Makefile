@@ -28,7 +28,7 @@ plugin: ## the static weft-cni program that nodes run, into target/plugin/weft-c
 	@$(SETUP) build -- cargo xtask plugin
 
 test: ## the tests that need no virtual machine, container engine or browser, except the heavy ones
-	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked
+	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked --no-fail-fast
 	@$(SETUP) build -- cargo test --package xtask --features api --bin xtask --locked -- api::
 
 test-kernel: ## make test in a virtual machine whose kernel has Open vSwitch's datapath
