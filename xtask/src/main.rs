@@ -84,7 +84,7 @@ enum Task {
     Unselected,
     /// Compile each crate alone
     CratesAlone,
-    /// Print the advisories about dependencies
+    /// Check the dependencies against RustSec's advisories
     Advisories,
     /// Install the last commit with cargo, and run its demo
     CargoInstall,

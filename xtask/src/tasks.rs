@@ -95,17 +95,10 @@ pub(crate) fn crates_alone(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Prints the advisories about dependencies.
+/// Fails if a dependency has an advisory, or if the database of advisories cannot be fetched.
 pub(crate) fn advisories(root: &Path) -> Result<()> {
-    let deny = cargo_deny(root)?;
-    // A new advisory is only a warning: no change in this repository caused it.
-    if let Err(error) = run(Command::new(&deny)
-        .args(["check", "advisories"])
-        .current_dir(root))
-    {
-        println!("warning: advisories: {error:#}");
-    }
-    Ok(())
+    let mut deny = Command::new(cargo_deny(root)?);
+    run(deny.args(["check", "advisories"]).current_dir(root))
 }
 
 /// Installs the last commit with cargo, and runs the demo outside the checkout.
