@@ -384,8 +384,8 @@ fn is_about_removed_veth(line: &str) -> bool {
         })
 }
 
-/// Returns whether a handler of the kernel's upcalls has sent a packet to a controller that has just
-/// ended. If the main thread notices the end first, the line has no thread's name.
+/// Returns whether a handler of the kernel's upcalls has sent a packet to a controller that has
+/// just ended. If the main thread notices the end first, the line has no thread's name.
 fn is_about_packet_for_closed_session(line: &str) -> bool {
     line.contains("|rconn(handler")
         && line.contains("|WARN|br-int<->unix#")
