@@ -246,6 +246,7 @@ async fn manual_changes_of_flows_are_reverted_and_the_controllers_own_bundles_ca
         .nth(1)
         .expect("group_id=N")
         .to_owned();
+    let bundles = |status: &Status| status.nodes["n1"].bundles;
     for (verb, argument) in [
         (
             "mod-group",
@@ -258,8 +259,12 @@ async fn manual_changes_of_flows_are_reverted_and_the_controllers_own_bundles_ca
         // Also deletes the flows that use the group.
         ("del-groups", format!("group_id={number}")),
     ] {
+        bench.sync();
+        let before = bundles(&bench.status());
         node.ofctl(verb, &[&argument]);
-        assert_ne!(node.groups(), groups, "{verb} {argument} does nothing");
+        // A dump would not show that the edit has an effect, because the repair may be faster.
+        let what = format!("a bundle reverts {verb} {argument}");
+        bench.await_status(&what, |it| bundles(it) > before).await;
         bench.await_flows(0, &flows).await;
         bench.await_groups(0, &groups).await;
     }
