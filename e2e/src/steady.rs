@@ -13,10 +13,10 @@ use std::{
 };
 
 use tokio::{
-    task::JoinHandle,
+    task::{JoinHandle, JoinSet},
     time::{MissedTickBehavior, interval, timeout},
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use weft_fabric::{patience::scaled, pod::Pod, probe::Family};
 
@@ -92,26 +92,27 @@ impl Steady {
             let mut ticks = interval(EVERY);
             // A busy machine sends fewer requests, not a burst later.
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            let tasks = TaskTracker::new();
-            let mut requests = Vec::new();
+            // A task keeps its memory until it is joined, and a stream can run for an hour.
+            let mut requests = JoinSet::new();
+            let mut results = Vec::new();
             loop {
                 tokio::select! {
                     () = until.cancelled() => break,
+                    Some(result) = requests.join_next() => {
+                        results.extend(result);
+                        continue;
+                    }
                     _ = ticks.tick() => {}
                 }
                 let (from, sent) = (Arc::clone(&from), started.elapsed());
-                requests.push(tasks.spawn(async move {
+                requests.spawn(async move {
                     let reply = from.ping(address);
                     let answered = matches!(timeout(scaled(PATIENCE), reply).await, Ok(Some(_)));
                     (sent, answered)
-                }));
+                });
             }
-            tasks.close();
-            tasks.wait().await;
-            let mut results = Vec::new();
-            for request in requests {
-                results.extend(request.await);
-            }
+            results.extend(requests.join_all().await);
+            results.sort_unstable();
             Tally::of(results)
         });
         Some(Steady { cancel, task })
