@@ -1,4 +1,4 @@
-//! Random changes to a running fabric of three nodes with traffic. The audit follows each change.
+//! Random changes to a running fabric of three nodes with traffic. Each change is audited.
 //!
 //! ```text
 //! routers r1, r2 ─ switches u1, u2, each on one of the routers ─ ports p1…, each claimed by one node or none
@@ -44,17 +44,18 @@ pub(super) async fn random_changes_give_the_same_flows_as_a_recompute_and_lose_n
             let change = Change::roll(&mut dice);
             let outcome = async {
                 world.make(lab, change, &mut dice).await?;
-                lab.audit().await
+                lab.flows_are_as_computed().await?;
+                // The logs grow, so reading them after each change would take quadratic time.
+                if step % CHANGES_PER_REPORT == 0 {
+                    lab.audit().await?;
+                    tell(&format!("{step} changes in {:.0?}", began.elapsed()));
+                }
+                anyhow::Ok(())
             };
             outcome
                 .await
                 .with_context(|| format!("WEFT_SEED={seed}, change {step}: {change:?}"))?;
         }
-        tell(&format!(
-            "{} changes, each with its audit, in {:?}",
-            changes(),
-            began.elapsed()
-        ));
         lab::nothing_was_lost_to_flows(lab, streams, usize::try_from(changes())?).await?;
         lab::must_reach(&a, &c, Family::Ipv4).await?;
         world.tear_down(lab).await
@@ -356,3 +357,4 @@ fn list(row: &LogicalSwitchPort, switch: usize, mutator: Mutator) -> Operation {
 const ROUTERS: [&str; 2] = ["r1", "r2"];
 const SWITCHES: [&str; 2] = ["u1", "u2"];
 const PORTS: usize = 6;
+const CHANGES_PER_REPORT: u64 = 50;

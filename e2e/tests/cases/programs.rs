@@ -107,7 +107,7 @@ impl Programs {
             for role in create_files(database)? {
                 programs.start_one(role)?;
             }
-            programs.await_database().await?;
+            programs.await_socket().await?;
             if database == Database::Cluster {
                 await_members().await?;
             }
@@ -261,7 +261,8 @@ impl Programs {
         fs::read_to_string(LOG).unwrap_or_default()
     }
 
-    async fn await_database(&self) -> anyhow::Result<()> {
+    /// Waits until the database has created its socket.
+    async fn await_socket(&self) -> anyhow::Result<()> {
         let mut ticks = tokio::time::interval(Duration::from_millis(5));
         let listening = async {
             while !Path::new(NB).exists() {
