@@ -105,6 +105,8 @@ fn build(root: &Path, targets: &[String]) -> Result<PathBuf> {
             .arg(&target)
             .args(targets.iter().map(|target| format!("--bin={target}")))
             .env("RUSTFLAGS", INSTRUMENTED.join(" "))
+            // Link-time optimisation would compile all libraries again for each fuzzer.
+            .env("CARGO_PROFILE_RELEASE_LTO", "off")
             .current_dir(root),
     )?;
     Ok(target.join(host).join("release"))
@@ -130,7 +132,6 @@ const INSTRUMENTED: &[&str] = &[
     "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
     "-Cllvm-args=-sanitizer-coverage-pc-table",
     "-Cllvm-args=-sanitizer-coverage-trace-compares",
-    "-Clink-dead-code",
     "-Cdebug-assertions=yes",
     "-Coverflow-checks=yes",
     "-Ccodegen-units=1",
