@@ -273,7 +273,7 @@ const EMPTY: &[(&str, &str)] = &[
     ("IP_Multicast", "datapath seq_no"),
     (
         "Load_Balancer",
-        "name vips protocol datapaths datapath_group",
+        "name vips protocol datapaths datapath_group ls_datapath_group lr_datapath_group",
     ),
     ("Logical_DP_Group", "datapaths"),
     (
