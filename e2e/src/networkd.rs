@@ -58,11 +58,14 @@ impl Drop for Networkd {
     }
 }
 
-/// With a read-only `/sys`, it does not wait for udev.
+/// With a read-only `/sys`, it does not wait for udev. Version 257 derives the numbers of next hops
+/// from `/etc/machine-id`, which is empty in an installation that has never booted.
 const SCRIPT: &str = r#"
 mount -t tmpfs -o mode=755 tmpfs /run
 mount -t tmpfs -o mode=755 tmpfs /etc/systemd
 mount -t sysfs -o ro sysfs /sys
+echo 0123456789abcdef0123456789abcdef >/run/machine-id
+[ ! -e /etc/machine-id ] || mount --bind /run/machine-id /etc/machine-id
 mkdir -p /run/systemd/network
 echo "$1" >/run/systemd/network/00-pod.network
 exec /lib/systemd/systemd-networkd
