@@ -91,7 +91,8 @@ pub(super) async fn all_allowed_arrives(probes: &Probes, models: &[Model<'_>]) -
 }
 
 /// Compares `weft trace` with the arrivals, which the packets have confirmed. A trace costs far
-/// more than a probe, so this takes only the first ways of each kind.
+/// more than a probe, so this takes only the first ways of each kind. It takes all from outside,
+/// because only there a policy judges a translated source.
 pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> {
     let (mut counts, outside) = (BTreeMap::new(), outside_ips());
     let egress = [1, 2].map(egress_ips).concat();
@@ -101,14 +102,13 @@ pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> 
             .first()
             .and_then(|it| model.arrivals(way, *it).pop_first());
         let kind = (
-            way.from == OUTSIDE,
             outside.contains(&way.to),
             way.probe.port() == Some(SERVICE_PORT),
             arrival.map(|it| egress.contains(&it.source)),
         );
         let count = counts.entry(kind).or_insert(0);
-        *count += 1;
-        if *count <= TRACES {
+        *count += usize::from(way.from != OUTSIDE);
+        if way.from == OUTSIDE || *count <= TRACES {
             trace_agrees(model, way).await?;
         }
     }
