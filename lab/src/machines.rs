@@ -33,7 +33,7 @@ use anyhow::{Context as _, Result, bail};
 use self::control_plane::ControlPlane;
 use self::disk::Disk;
 pub use self::disk::Image;
-pub use self::engine::Engine;
+use self::engine::Engine;
 use self::guest::Guest;
 pub use self::guest::{NetworkService, Profile};
 use self::kubernetes::Kubernetes;
@@ -59,8 +59,8 @@ pub struct Shape {
 pub struct Settings {
     /// Folder for the disk, for its parts, and for the state of the cluster.
     pub folder: PathBuf,
-    /// The program that runs the nodes.
-    pub engine: Engine,
+    /// qemu's options that choose the accelerator and the processor.
+    pub processor: Vec<String>,
     /// Images that every node has.
     pub images: Vec<Image>,
 }
@@ -80,6 +80,19 @@ impl Machines {
     /// The calling thread moves to the nodes' network, and so do the threads and programs that it
     /// starts later. It has to live as long as the cluster.
     pub fn start(shape: &'static Shape, settings: &Settings) -> Result<Machines> {
+        Machines::start_on(shape, settings, &Engine::Qemu(settings.processor.clone()))
+    }
+
+    /// Like [`Machines::start`], but with this program of User-Mode Linux instead of qemu.
+    pub fn start_in_user_mode(
+        shape: &'static Shape,
+        settings: &Settings,
+        program: &Path,
+    ) -> Result<Machines> {
+        Machines::start_on(shape, settings, &Engine::UserMode(program.to_owned()))
+    }
+
+    fn start_on(shape: &'static Shape, settings: &Settings, engine: &Engine) -> Result<Machines> {
         sandbox::leave()?;
         fs::create_dir_all(&settings.folder)?;
         let cache = settings.folder.canonicalize()?;
@@ -106,7 +119,7 @@ impl Machines {
         let machines = machines(Sandbox::create(&folder)?);
         fs::write(folder.join(LOADED), disk::versions(&settings.images)?)?;
         machines.sandbox.enter()?;
-        machines.create(&kubernetes, &disk, &settings.engine)?;
+        machines.create(&kubernetes, &disk, engine)?;
         fs::write(folder.join(SHAPE), format!("{shape:?}"))?;
         Ok(machines)
     }

@@ -12,7 +12,7 @@ use crate::program::on_one_processor;
 
 /// The program that runs a guest.
 #[derive(Debug)]
-pub enum Engine {
+pub(super) enum Engine {
     /// qemu with Debian's kernel, and its options for the accelerator and the processor.
     Qemu(Vec<String>),
     /// This program of User-Mode Linux, which is a kernel without modules.

@@ -10,9 +10,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use weft_lab::IMAGES;
-use weft_lab::machines::{
-    Engine, Image, Machines, NetworkService, POD_NETWORKS, Profile, Settings, Shape,
-};
+use weft_lab::machines::{Image, Machines, NetworkService, POD_NETWORKS, Profile, Settings, Shape};
 
 use super::faults::configure;
 use super::install;
@@ -78,7 +76,13 @@ pub(crate) fn profiles(cluster: &Cluster) -> Result<Vec<(String, &'static Profil
 
 /// Boots the nodes, and installs weft with these keys in its ConfigMap.
 fn start(shape: &'static Shape, version: Version, keys: &[(&str, &str)]) -> Result<Cluster> {
-    let machines = Machines::start(shape, &settings()?)?;
+    let machines = match (env::var("WEFT_QEMU"), env::var_os("WEFT_USER_MODE_LINUX")) {
+        (Ok(processor), _) => Machines::start(shape, &settings(&processor)?)?,
+        (_, Some(program)) => {
+            Machines::start_in_user_mode(shape, &settings("")?, program.as_ref())?
+        }
+        _ => bail!("neither WEFT_QEMU nor WEFT_USER_MODE_LINUX is set: run make e2e-machines"),
+    };
     let has_new_images = machines.has_new_images();
     let cluster = Cluster::of(machines);
     if cluster
@@ -108,12 +112,7 @@ fn start(shape: &'static Shape, version: Version, keys: &[(&str, &str)]) -> Resu
     Ok(cluster)
 }
 
-fn settings() -> Result<Settings> {
-    let engine = match (env::var("WEFT_QEMU"), env::var_os("WEFT_USER_MODE_LINUX")) {
-        (Ok(options), _) => Engine::Qemu(options.split(' ').map(str::to_owned).collect()),
-        (_, Some(program)) => Engine::UserMode(program.into()),
-        _ => bail!("neither WEFT_QEMU nor WEFT_USER_MODE_LINUX is set: run make e2e-machines"),
-    };
+fn settings(processor: &str) -> Result<Settings> {
     let folder = env::var_os("WEFT_LAB").map(PathBuf::from);
     let manifest = Version::Current.released("weft.yaml")?;
     let image = |local: &str, alias: Option<&str>| Image {
@@ -124,7 +123,7 @@ fn settings() -> Result<Settings> {
     images.extend(PREVIOUS.map(|it| image(it, None)));
     Ok(Settings {
         folder: folder.unwrap_or_else(|| root().join("target/machines")),
-        engine,
+        processor: processor.split_whitespace().map(str::to_owned).collect(),
         images,
     })
 }
