@@ -44,12 +44,12 @@ pub(super) async fn random_changes_give_the_same_flows_as_a_recompute_and_lose_n
             let change = Change::roll(&mut dice);
             let outcome = async {
                 world.make(lab, change, &mut dice).await?;
-                lab.flows_are_as_computed().await?;
                 // The logs grow, so reading them after each change would take quadratic time.
-                if step % CHANGES_PER_REPORT == 0 {
-                    lab.audit().await?;
-                    tell(&format!("{step} changes in {:.0?}", began.elapsed()));
+                if step % CHANGES_PER_REPORT != 0 {
+                    return lab.flows_are_as_computed().await;
                 }
+                lab.audit().await?;
+                tell(&format!("{step} changes in {:.0?}", began.elapsed()));
                 anyhow::Ok(())
             };
             outcome

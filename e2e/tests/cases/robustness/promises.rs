@@ -97,6 +97,10 @@ pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> 
     let (mut counts, outside) = (BTreeMap::new(), outside_ips());
     let egress = [1, 2].map(egress_ips).concat();
     for way in ways {
+        if way.from == OUTSIDE {
+            trace_agrees(model, way).await?;
+            continue;
+        }
         let arrival = model
             .entries(way)
             .first()
@@ -107,8 +111,8 @@ pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> 
             arrival.map(|it| egress.contains(&it.source)),
         );
         let count = counts.entry(kind).or_insert(0);
-        *count += usize::from(way.from != OUTSIDE);
-        if way.from == OUTSIDE || *count <= TRACES {
+        *count += 1;
+        if *count <= TRACES {
             trace_agrees(model, way).await?;
         }
     }
