@@ -37,7 +37,7 @@ const PACKAGES: [&str; 4] = [
     "linux-image-amd64,initramfs-tools,zstd,systemd,systemd-sysv,udev,dbus,kmod,procps,apparmor",
     "containerd,runc,crun,openssh-server",
     "ifupdown,network-manager,firewalld",
-    "iproute2,iptables,nftables,conntrack,ethtool,iputils-ping,tcpdump,curl,wireguard-tools",
+    "iproute2,iptables,nftables,conntrack,ethtool,iputils-ping,tcpdump,curl",
 ];
 const UNUSED: [&str; 6] = [
     "/usr/share/man",
