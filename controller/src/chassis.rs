@@ -156,6 +156,8 @@ pub struct Chassis {
     /// True if more problems exist than were reported.
     has_unreported: bool,
     failure: Option<String>,
+    /// True if the connection has ended while the current transaction was in flight.
+    is_cut_off: bool,
 }
 
 /// Configuration of a node's Open vSwitch.
@@ -215,6 +217,7 @@ impl Chassis {
             lines: Allowance::of_log_lines(),
             has_unreported: false,
             failure: None,
+            is_cut_off: false,
         }
     }
 
@@ -307,6 +310,7 @@ impl Chassis {
                     effects.push(Effect::Connected(false));
                 }
                 self.synchronized = false;
+                self.is_cut_off = self.transaction == Turn::InFlight;
             }
             Event::Answers(answers) => {
                 for (row, answer) in answers {
@@ -320,8 +324,10 @@ impl Chassis {
                 }
             }
             Event::TransactionEnded(outcome) => {
-                self.failure = outcome.err();
-                let pause = self.failure.as_ref().map(|_| RETRY_WAIT);
+                let pause = outcome.is_err().then_some(RETRY_WAIT);
+                // The loss of the connection is logged, and the next rows show what is missing.
+                let is_cut_off = std::mem::take(&mut self.is_cut_off);
+                self.failure = outcome.err().filter(|_| !is_cut_off);
                 self.transaction = Turn::ended(now, pause);
             }
             Event::Tick => {}

@@ -67,6 +67,31 @@ fn a_reported_problem_is_one_short_line() {
 }
 
 #[test]
+fn a_failed_transaction_is_repeated_and_is_a_problem_unless_the_connection_has_ended() {
+    for is_cut_off in [false, true] {
+        let mut chassis = Chassis::new(Configuration::new("192.0.2.1".parse().ok(), None));
+        let now = Instant::now();
+        let mut events = vec![
+            Event::Believed(true),
+            Event::Database(weft_ovsdb::Event::Snapshot(vec![])),
+            external_ids(&[]),
+        ];
+        if is_cut_off {
+            let reason = "reset".to_owned();
+            events.push(Event::Database(weft_ovsdb::Event::Disconnected { reason }));
+            events.push(external_ids(&[]));
+        }
+        events.push(Event::TransactionEnded(Err("no result".to_owned())));
+        let effects = events.into_iter().flat_map(|it| chassis.handle(it, now));
+        let complaints = complaints(effects.collect());
+        let is_reported = complaints.contains(&"no result".to_owned());
+        assert_eq!(is_reported, !is_cut_off, "{complaints:?}");
+        let later = chassis.handle(Event::Tick, now + RETRY_WAIT);
+        assert!(matches!(later[..], [Effect::Transact(_)]), "{later:?}");
+    }
+}
+
+#[test]
 fn a_node_with_a_newer_format_is_reported_and_left_alone() {
     let node = |format: &str| {
         let mut configuration = Configuration::new(None, None);

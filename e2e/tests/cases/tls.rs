@@ -81,9 +81,6 @@ async fn change_certificates(setting: Setting) -> anyhow::Result<()> {
     let yaml = manifests(&[("shop", &[])], &[("shop/a", "n1"), ("shop/b", "n2")]);
     lab::run_as(setting, 2, &yaml, async |lab| {
         let [a, b] = lab.pods(["shop/a", "shop/b"]).await?;
-        // A node's server closes its sessions when its certificate changes, also while the
-        // controller writes to it.
-        lab.expect("closed by the server; whether the request was carried out is not known");
         let streams = lab::streams(&a, &b)?;
         let management = lab.programs.management.clone().context("no underlay")?;
         let directory = management.directory()?;

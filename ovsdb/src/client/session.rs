@@ -261,6 +261,15 @@ impl Session {
         let was_ready = self.state == State::Ready;
         self.state = State::Down;
         self.out.clear();
+        // First, so that a reader knows the cause when its transaction fails.
+        for monitor in self.monitors.values_mut() {
+            monitor.is_live = false;
+            if was_ready && monitor.reply.is_none() {
+                monitor.mailbox.push(Event::Disconnected {
+                    reason: reason.to_owned(),
+                });
+            }
+        }
         for pending in std::mem::take(&mut self.pending).into_values() {
             let lost = || Error::Disconnected {
                 remote: self.remote.to_string(),
@@ -289,14 +298,6 @@ impl Session {
         self.locks
             .values()
             .for_each(|held| _ = held.send_replace(false));
-        for monitor in self.monitors.values_mut() {
-            monitor.is_live = false;
-            if was_ready && monitor.reply.is_none() {
-                monitor.mailbox.push(Event::Disconnected {
-                    reason: reason.to_owned(),
-                });
-            }
-        }
     }
 
     /// Closes all monitors: there will be no other connection.
