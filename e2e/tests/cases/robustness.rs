@@ -129,6 +129,10 @@ async fn check(seed: u64) -> Result<()> {
     let Some(mut output) = failure_of(seed, &all, scaled(HISTORY_TIME)).await? else {
         return Ok(());
     };
+    // A shorter history may fail for another reason, and shrinking takes minutes.
+    let lines = Vec::from_iter(output.lines());
+    let first = lines[lines.len().saturating_sub(FIRST_LINES)..].join("\n");
+    eprintln!("the whole history has failed; shrinking it. Its last lines:\n{first}");
     let (promise, end) = (promises::broken_in(&output), Instant::now() + SHRINK_TIME);
     let played = &all[..play::steps_in(&output).unwrap_or(all.len())];
     let kept = shrink::shrink(played, async |steps| {
@@ -166,6 +170,8 @@ fn list(steps: &[usize]) -> String {
     Vec::from_iter(steps.iter().map(usize::to_string)).join(",")
 }
 
+/// Number of lines that are shown of the failure of a whole history.
+const FIRST_LINES: usize = 20;
 const ENCRYPTED: u64 = 91;
 const VXLAN: u64 = 30;
 const DIRECT: u64 = 139;
