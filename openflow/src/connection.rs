@@ -6,29 +6,30 @@
 //!
 //! Must not: answer echo requests, keep track of transaction IDs, or reconnect. The session does.
 
+mod queue;
 pub(crate) mod undecoded;
 
 use std::fmt;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use futures::SinkExt;
-use tokio::io::{ReadHalf, WriteHalf};
-use tokio_util::codec::{FramedRead, FramedWrite};
+use bytes::Bytes;
+use tokio::io::{AsyncWriteExt as _, ReadHalf, WriteHalf};
+use tokio_util::codec::FramedRead;
 use weft_stream::internal::wait_for_peer;
 pub use weft_stream::{DialError, OPENFLOW_PORT, Remote, Stream, TlsClient};
 
+use self::queue::Queue;
 use self::undecoded::{Splitter, receive_undecoded};
 use crate::error::EncodeError;
 use crate::error_message::ErrorMessage;
-use crate::framing::{FramingError, OpenFlowCodec, Received};
+use crate::framing::{FramingError, Received};
 use crate::header::Header;
 use crate::hello::Hello;
 use crate::message::Message;
 
 /// Number of buffered bytes that triggers a write.
 const WRITE_BUFFER: usize = 64 * 1024;
-/// Capacity of each buffer that an idle connection keeps, in bytes.
+/// Capacity of the buffer that an idle connection keeps, in bytes.
 const IDLE_BUFFER: usize = 2048;
 
 /// Why a connection could not be opened, or has ended.
@@ -121,7 +122,8 @@ pub struct Connection {
 /// Sending half of a connection.
 pub struct Sender {
     remote: String,
-    frames: FramedWrite<WriteHalf<Box<dyn Stream>>, OpenFlowCodec>,
+    stream: WriteHalf<Box<dyn Stream>>,
+    queue: Queue,
 }
 
 /// Receiving half of a connection.
@@ -161,11 +163,10 @@ impl Connection {
     ) -> Result<Connection, ConnectionError> {
         let (read, write) = tokio::io::split(stream);
         let remote = remote.to_owned();
-        let mut frames = FramedWrite::new(write, OpenFlowCodec);
-        frames.set_backpressure_boundary(WRITE_BUFFER);
         let sender = Sender {
             remote: remote.clone(),
-            frames,
+            stream: write,
+            queue: Queue::default(),
         };
         let receiver = Receiver {
             remote: remote.clone(),
@@ -247,21 +248,17 @@ impl Sender {
     /// Buffers complete messages. They are written when 64 KiB are buffered, or at
     /// [`Sender::flush`].
     ///
-    /// Waits while the switch does not read. The buffer stays below 128 KiB, however long
-    /// `messages` is.
+    /// Waits while the switch does not read. `messages` is not copied, however long it is.
     ///
     /// # Errors
     /// If the stream is broken.
-    pub async fn feed(&mut self, mut messages: Bytes) -> Result<(), ConnectionError> {
-        while !messages.is_empty() {
-            let piece = messages.split_to(messages.len().min(WRITE_BUFFER));
-            let fed = self.frames.feed(piece).await;
-            fed.map_err(|source| ConnectionError::Stream {
-                remote: self.remote.clone(),
-                source,
-            })?;
+    pub async fn feed(&mut self, messages: Bytes) -> Result<(), ConnectionError> {
+        self.queue.push(messages);
+        if self.queue.bytes() < WRITE_BUFFER {
+            return Ok(());
         }
-        Ok(())
+        let written = self.queue.write(&mut self.stream).await;
+        written.map_err(|error| self.broken(error))
     }
 
     /// Writes all buffered messages.
@@ -269,17 +266,18 @@ impl Sender {
     /// # Errors
     /// If the stream is broken.
     pub async fn flush(&mut self) -> Result<(), ConnectionError> {
-        let flushed = self.frames.flush().await;
-        // Release the memory of a large bundle. The next one may come much later, and there are
-        // many switches.
-        let buffer = self.frames.write_buffer_mut();
-        if buffer.is_empty() && buffer.capacity() > IDLE_BUFFER {
-            *buffer = BytesMut::with_capacity(IDLE_BUFFER);
-        }
-        flushed.map_err(|source| ConnectionError::Stream {
+        let flush = async {
+            self.queue.write(&mut self.stream).await?;
+            self.stream.flush().await
+        };
+        flush.await.map_err(|error| self.broken(error))
+    }
+
+    fn broken(&self, error: std::io::Error) -> ConnectionError {
+        ConnectionError::Stream {
             remote: self.remote.clone(),
-            source,
-        })
+            source: error.into(),
+        }
     }
 }
 
