@@ -173,8 +173,12 @@ fn service(namespace: usize, app: &str) -> Object {
 
 /// Returns a policy that lets only `web` reach an application.
 fn policy(namespace: usize, app: &str) -> Object {
+    policy_from(namespace, app, "web")
+}
+
+fn policy_from(namespace: usize, app: &str, peer: &str) -> Object {
     let select = |app| json!({"matchLabels": {"app": app}});
-    let rule = json!({"from": [{"podSelector": select("web")}], "ports": [{"port": 80}]});
+    let rule = json!({"from": [{"podSelector": select(peer)}], "ports": [{"port": 80}]});
     let spec = json!({"podSelector": select(app), "ingress": [rule]});
     let policy = json!({"metadata": metadata(namespace, app), "spec": spec});
     Object::NetworkPolicy(from_value(policy).unwrap())

@@ -49,7 +49,7 @@ impl Compiler {
     #[must_use]
     pub fn new(options: Options) -> Compiler {
         let mut engine = Engine::new(Context::new(options));
-        engine.demand(cell::PlacedUnit(Unit::Common).into());
+        engine.demand(cell::CompiledUnit(Unit::Common).into());
         Compiler {
             engine,
             nodes: Nodes::default(),
@@ -176,7 +176,7 @@ pub fn apply_update(compiler: &mut Compiler, update: Update) {
             let unit = Unit::Node(name.clone());
             let emissions = vec![
                 Emission::member(cell::Nodes, name.clone()),
-                Emission::demand(cell::PlacedUnit(unit)),
+                Emission::demand(cell::CompiledUnit(unit)),
             ];
             compiler.set(cell::Node(name), node, emissions);
         }

@@ -30,12 +30,13 @@
 //!   to that number.
 //!
 //! A computed cell is dropped as soon as nothing reads or demands it. An input also stays while it
-//! has a value, and a relation while it has members.
+//! has a value, and a relation while it has members. A program may choose another [`Upkeep`].
 //!
 //! Invariant: a dropped cell emits nothing.
 //!
 //! Must not: know any key, or import anything of the program that it runs.
 
+mod absent;
 mod cell_set;
 mod cells;
 mod column;
@@ -49,6 +50,7 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
 
+use absent::Absent;
 use cells::{Cells, Edges};
 use index::{Index, KeyHash};
 
@@ -56,9 +58,10 @@ pub(crate) use column::{Column, Typed};
 pub(crate) use members::Members;
 pub(crate) use reader::Reader;
 
-type CellId = u32;
+/// Identifies a cell for as long as it exists.
+pub(crate) type CellId = u32;
 
-/// The cells that a computation has read, sorted.
+/// The cells that a computation has read, sorted. Those that did not exist are [`Absent`].
 type Reads = Box<[CellId]>;
 
 /// A program for the engine.
@@ -84,6 +87,9 @@ pub(crate) trait Program: Debug + Sized + 'static {
     /// The kind of the cell under a key.
     fn kind(key: &Self::Key) -> Kind;
 
+    /// When the cell under a key exists. The same for all keys of one level and kind.
+    fn upkeep(key: &Self::Key) -> Upkeep;
+
     /// Returns an empty column for cells like the one under a key. All keys of one level and kind
     /// must have the same type.
     fn column(key: &Self::Key) -> Column<Self>;
@@ -101,7 +107,12 @@ pub(crate) trait Program: Debug + Sized + 'static {
     ) -> Vec<Consequence<Self>>;
 
     /// Called when the value of a computed cell has changed. `None` stands for no value.
-    fn replaced(&mut self, key: &Self::Key, old: Option<&Self::Value>, new: Option<&Self::Value>);
+    fn replaced(
+        &mut self,
+        cell: (CellId, &Self::Key),
+        old: Option<&Self::Value>,
+        new: Option<&Self::Value>,
+    );
 }
 
 /// How a cell gets its value.
@@ -113,6 +124,17 @@ pub(crate) enum Kind {
     Computed,
     /// It is a set, which other cells emit members into.
     Relation,
+}
+
+/// What keeps a cell, apart from demands, the value of an input and the members of a relation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Upkeep {
+    /// Its readers.
+    Read,
+    /// Like `Read`, but a read does not create it. For a relation that is empty for most keys.
+    Sparse,
+    /// Nothing else. For a computed cell that demands all its readers, and so ends before them.
+    Demanded,
 }
 
 /// Something that a cell emits. It holds as long as the cell has the value with which it was
@@ -161,6 +183,7 @@ pub(crate) struct Engine<P: Program> {
     program: P,
     cells: Cells<P>,
     index: Index,
+    absent: Absent,
     /// By level: the cells that may have to change.
     queues: Vec<Vec<CellId>>,
     /// The cells that the running computations have read. One that another has started lists its
@@ -190,6 +213,7 @@ impl<P: Program> Engine<P> {
             cells: Cells::new(),
             reading: Vec::new(),
             index: Index::default(),
+            absent: Absent::default(),
             queues: vec![Vec::new(); P::LEVELS],
             lowest: 0,
             touched_members: FxHashMap::default(),
@@ -273,6 +297,11 @@ impl<P: Program> Engine<P> {
     /// The values of all cells of one type, in no particular order.
     pub(crate) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
         self.cells.values()
+    }
+
+    /// The key of an existing cell.
+    pub(crate) fn key(&self, id: CellId) -> P::Key {
+        self.cells.key(id)
     }
 
     /// Returns whether a cell has a value.
@@ -369,7 +398,8 @@ impl<P: Program> Engine<P> {
         if value == old {
             self.cells.replace(id, old);
         } else {
-            self.program.replaced(&key, old.as_ref(), value.as_ref());
+            self.program
+                .replaced((id, &key), old.as_ref(), value.as_ref());
             self.cells.replace(id, value);
             self.wake_readers(id);
         }
@@ -387,6 +417,9 @@ impl<P: Program> Engine<P> {
 
     fn stop_reading(&mut self, reader: CellId, reads: &[CellId]) {
         for read in reads {
+            if self.absent.remove(*read, reader) {
+                continue;
+            }
             self.cells.head_mut(*read).readers.remove(reader);
             self.drop_if_dead(*read);
         }
@@ -525,7 +558,12 @@ impl<P: Program> Engine<P> {
         if let Some(id) = self.index.find_by(&self.cells, hash, &key) {
             return id;
         }
+        let is_sparse = P::upkeep(&key) == Upkeep::Sparse;
         let id = self.cells.insert(key);
+        if is_sparse {
+            let readers = Vec::from_iter(self.absent.readers(hash));
+            readers.into_iter().for_each(|reader| self.queue(reader));
+        }
         self.index.insert(hash, id);
         if self.cells.kind(id) == Kind::Computed {
             self.queue(id);
@@ -547,7 +585,8 @@ impl<P: Program> Engine<P> {
     /// with members.
     fn drop_if_dead(&mut self, id: CellId) {
         let head = self.cells.head(id);
-        if head.is_free || head.demand > 0 || !head.readers.is_empty() {
+        let is_read = || !head.readers.is_empty() && self.cells.upkeep(id) != Upkeep::Demanded;
+        if head.is_free || head.demand > 0 || is_read() {
             return;
         }
         let is_needed = match self.cells.kind(id) {
@@ -574,7 +613,7 @@ impl<P: Program> Engine<P> {
         self.index.remove(&key, id);
         self.cells.remove(id);
         if value.is_some() {
-            self.program.replaced(&key, value.as_ref(), None);
+            self.program.replaced((id, &key), value.as_ref(), None);
         }
         self.replace_diagnostics(id, Vec::new());
         self.stop_reading(id, &reads);

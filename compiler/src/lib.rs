@@ -87,6 +87,7 @@ pub mod internal {
     pub use crate::output::compilation::layer::{
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
     };
+    pub use crate::output::compilation::packed;
     pub use crate::output::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::output::directive::{Directive, DirectiveKey};
     pub use crate::output::logical_flow::LogicalFlow;

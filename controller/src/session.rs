@@ -478,6 +478,7 @@ impl Session {
             }
         }
         self.markers.is_outdated |= delivery.layers.is_some() || !delivery.groups.is_empty();
+        self.flows.expect(delivery.listed_flows.len());
         for (key, flow) in delivery.own_flows() {
             self.markers.is_outdated = true;
             let old = self.flows.own(key).map(|it| &**it);

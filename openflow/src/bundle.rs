@@ -110,14 +110,7 @@ impl BundleAdd {
     /// # Errors
     /// If the message is longer.
     pub fn check_length(inner: &[u8]) -> Result<(), EncodeError> {
-        if inner.len() <= INNER_MAX {
-            return Ok(());
-        }
-        Err(EncodeError::too_long(
-            "bundled message",
-            inner.len(),
-            INNER_MAX,
-        ))
+        check_bundled_length(inner.len())
     }
 
     /// Encodes an OFPT_BUNDLE_ADD_MESSAGE of an atomic, ordered bundle around the encoded message
@@ -159,6 +152,17 @@ impl BundleAdd {
             message: Bytes::copy_from_slice(body),
         })
     }
+}
+
+/// Like [`BundleAdd::check_length`], for a message of this length.
+///
+/// # Errors
+/// The message is too long.
+pub fn check_bundled_length(length: usize) -> Result<(), EncodeError> {
+    if length <= INNER_MAX {
+        return Ok(());
+    }
+    Err(EncodeError::too_long("bundled message", length, INNER_MAX))
 }
 
 /// Appends what [`BundleAdd::wrap`] returns to a buffer, without an allocation for each message.

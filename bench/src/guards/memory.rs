@@ -23,7 +23,7 @@ use weft_schema::internal::RowUpdate;
 use weft_schema::internal::settings::Features;
 use weft_schema::{keys, nb};
 
-use super::{pod, policy, service};
+use super::{pod, policy_from, service};
 use crate::compile::OPTIONS;
 
 /// The live bytes and the allocations of each part.
@@ -42,15 +42,15 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [1_670, 101]),
-        ("rows", [765, 34]),
-        ("observer", [1_240, 12]),
-        ("compiler", [8_200, 272]),
-        ("ledgers", [200, 1]),
+        ("northd", [2_560, 152]),
+        ("rows", [980, 52]),
+        ("observer", [700, 11]),
+        ("compiler", [8_700, 375]),
+        ("ledgers", [600, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
-    let [small, large] = [NODES, 2 * NODES].map(costs);
-    let pods = i64::try_from(NODES * PODS).unwrap();
+    let [small, large] = [NAMESPACES, 2 * NAMESPACES].map(costs);
+    let pods = i64::try_from(NAMESPACES * PODS).unwrap();
     let found = budgets.map(|(part, _)| {
         let more = |at: usize| (large.0[part][at] - small.0[part][at]) / pods;
         (part, [more(0), more(1)])
@@ -63,11 +63,12 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     );
 }
 
-/// Starts a cluster with as many namespaces as nodes, each with a Service and a policy.
-fn costs(nodes: usize) -> Costs {
+/// Starts a cluster like that of `bench/scale`: each namespace has one pod on every node, and half
+/// of its applications have a Service and a policy.
+fn costs(namespaces: usize) -> Costs {
     let mut costs = Costs::default();
-    let (_trial, rows) = costs.count("northd", || translate(nodes));
-    let (_database, inputs) = costs.count("rows", || store(&rows, nodes));
+    let (_trial, rows) = costs.count("northd", || translate(namespaces));
+    let (_database, inputs) = costs.count("rows", || store(&rows));
     let mut observer = Observer::default();
     costs.count("observer", || {
         weft_inspect::internal::begin_compilation(&mut observer, &inputs, 0);
@@ -83,7 +84,10 @@ fn costs(nodes: usize) -> Costs {
         Vec::from_iter(updates.values().map(|it| fill(&it.delta.flows)))
     });
     let flows = ledgers.iter().map(|it| it.counts().installed);
-    assert!(flows.min() > Some(7 * PODS), "every pod has its flows");
+    assert!(
+        flows.min() > Some(5 * namespaces),
+        "every pod has its flows"
+    );
     costs.count("compiler", || drop(updates));
     costs.count("rows", || drop(inputs));
     costs
@@ -100,7 +104,7 @@ impl Costs {
     }
 }
 
-fn translate(nodes: usize) -> (Trial, Vec<Row>) {
+fn translate(namespaces: usize) -> (Trial, Vec<Row>) {
     let config = Config {
         cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
         hosts: Some(HostConfig::default()),
@@ -117,20 +121,22 @@ fn translate(nodes: usize) -> (Trial, Vec<Row>) {
             other => panic!("{other:?}"),
         });
     };
-    for number in 0..nodes {
-        let named = |name| json!({"metadata": {"name": name}});
-        apply(Object::Node(
-            from_value(named(format!("n{number}"))).unwrap(),
-        ));
-        apply(Object::Namespace(
-            from_value(named(format!("ns{number}"))).unwrap(),
-        ));
+    let named = |name| json!({"metadata": {"name": name}});
+    for node in 0..PODS {
+        apply(Object::Node(from_value(named(format!("n{node}"))).unwrap()));
+    }
+    for number in 0..namespaces {
+        let namespace = from_value(named(format!("ns{number}")));
+        apply(Object::Namespace(namespace.unwrap()));
         for index in 0..PODS {
-            let name = format!("{}-{index}", APPS[index % APPS.len()]);
-            apply(pod(number, &name, (number + index) % nodes));
+            let name = format!("app{}-6f8d97c5b4-{index:05}", index % APPS);
+            apply(pod(number, &name, (number + index) % PODS));
         }
-        apply(service(number, "web"));
-        apply(policy(number, "db"));
+        for app in 0..APPS / 2 {
+            let [app, peer] = [app, app + APPS / 2].map(|it| format!("app{it}"));
+            apply(service(number, &app));
+            apply(policy_from(number, &app, &peer));
+        }
     }
     let (rows, problems) = trial.settle();
     assert_eq!(problems.first(), None);
@@ -139,7 +145,7 @@ fn translate(nodes: usize) -> (Trial, Vec<Row>) {
 
 /// Writes the rows to a database. Returns it, and the compiler's inputs for its rows, for the nodes
 /// and for the interfaces of all ports.
-fn store(rows: &[Row], nodes: usize) -> (Database, Vec<Update>) {
+fn store(rows: &[Row]) -> (Database, Vec<Update>) {
     let mut database = Database::new(nb::database_schema());
     let insert = |row: &Row| {
         let RowChange { table, uuid, row } = row.to_change();
@@ -149,7 +155,7 @@ fn store(rows: &[Row], nodes: usize) -> (Database, Vec<Update>) {
     database
         .transact(&Vec::from_iter(rows.iter().map(insert)))
         .unwrap();
-    let mut inputs = Vec::from_iter((0..nodes).map(|number| {
+    let mut inputs = Vec::from_iter((0..PODS).map(|number| {
         let node = Node {
             encap_ip: [172, 16, 0, u8::try_from(number).unwrap()].into(),
             tunnel_ofport: Ofport::new(TUNNEL_OFPORT).unwrap(),
@@ -188,9 +194,9 @@ fn fill(flows: &[FlowChange]) -> Ledger<CompiledFlow> {
 
 /// The variable that is set in the process that runs only this test.
 const ALONE: &str = "WEFT_TEST_ALONE";
-/// Nodes of the smaller cluster.
-const NODES: usize = 5;
-/// Pods on each node.
+/// Namespaces of the smaller cluster.
+const NAMESPACES: usize = 8;
+/// Pods of each namespace, and nodes.
 const PODS: usize = 100;
-/// A policy lets only `web` reach `db`.
-const APPS: [&str; 4] = ["web", "db", "job", "idle"];
+/// Applications of each namespace.
+const APPS: usize = 20;

@@ -1,13 +1,15 @@
 //! The [`table!`] of all cells: everything that weft computes.
 //!
 //! A *cell* is a cached value, which the [engine](crate::engine) computes again when a cell that it
-//! has read changes. Each row of the table is one kind of cell, in one of four forms:
+//! has read changes. Each row of the table is one kind of cell, in one of six forms:
 //!
 //! ```text
 //! input     Name(fields) -> value;             set by the controller
 //! number    Name(fields) -> value;             assigned to a row that requests one, see `Context`
 //! relation  Name(fields) -> member;            a set that other cells put members into
 //! computed  Name(fields) -> value = function;  computed by this function
+//! sparse    like `relation`                    empty for most keys, which then take no cell
+//! demanded  like `computed`                    ends with its last demand, even if it is read
 //! ```
 //!
 //! **The order matters.** A cell reads only cells above it in the table, and puts members only into
@@ -56,7 +58,7 @@ use weft_schema::nb::{self, support::Setting};
 
 use crate::edge::gateway_port::model as gateway_port;
 use crate::edge::holder::model as holder;
-use crate::engine::{Column, Kind, Typed};
+use crate::engine::{Column, Kind, Typed, Upkeep};
 use crate::guest::advertisement::model as advertisement;
 use crate::guest::dhcp::model as dhcp;
 use crate::guest::dns::model as dns;
@@ -74,7 +76,7 @@ use crate::routing::route::model as route;
 use crate::routing::router_policy::model as router_policy;
 use crate::service::balancer::model as balancer;
 use crate::tunnel::direct::model as direct;
-use define::{define_cells, implement, kind_of, value_of};
+use define::{define_cells, implement, kind_of, upkeep_of, value_of};
 
 pub use context::{Assignments, HolderChanges};
 pub(crate) use context::{Context, Contribution, Replaced};
@@ -442,7 +444,7 @@ macro_rules! table {
     /// its main table, a port for its own.
     relation RouteGroup(table: Uuid, side: route::Side, prefix: IpNet) -> Uuid;
     /// Routes of a router with the same next hop.
-    relation RoutesVia(router: Uuid, next_hop: IpAddr) -> Uuid;
+    sparse RoutesVia(router: Uuid, next_hop: IpAddr) -> Uuid;
     /// Routes through a router port.
     relation RoutesThrough(port: Uuid) -> Uuid;
     /// Prefixes of a router's static routes that do not apply to every packet: they go by source or
@@ -645,14 +647,15 @@ macro_rules! table {
     /// Demands the ACL flows of every port of a switch, because an ACL applies to all of them.
     computed PolicedSwitch(switch: Uuid) -> () = acl::row::policed_switch;
     /// ACLs that apply to these ports.
-    relation AclsAbout(ports: PortSet) -> Uuid;
+    sparse AclsAbout(ports: PortSet) -> Uuid;
     /// ACLs on a switch. Only filled with [`DefaultDrop`].
     relation AclsOn(switch: Uuid) -> Uuid;
     /// ACLs that name a set of addresses.
     relation AclsNaming(set: acl::AddressSet) -> Uuid;
     /// The ways in which ACLs recognize the members of a group: by address, or by identity.
     relation UsesOf(group: Uuid) -> acl::Recognition;
-    /// Adds the addresses of a port to those address sets of its groups that ACLs name.
+    /// Adds the addresses of a port to those address sets of its groups that ACLs name. Demands its
+    /// flows for the ACLs of its groups.
     computed SetMember(port: Uuid) -> () = acl::row::set_member;
     /// Addresses in one of the 256 parts into which a set is hashed.
     relation AddressesIn(set: acl::AddressSet, part: u8) -> IpNet;
@@ -663,8 +666,8 @@ macro_rules! table {
 
     // Flows.
 
-    /// The flows of a unit.
-    computed CompiledUnit(unit: unit::Unit) -> Arc<unit::CompiledUnit> = unit::compile;
+    /// The flows of a unit. Demands [`PlacedUnit`], unless each flow is for one known node.
+    demanded CompiledUnit(unit: unit::Unit) -> Arc<unit::CompiledUnit> = unit::compile;
     /// Nodes with a port that ACLs apply to.
     relation PolicedNodes -> NodeName;
     /// The ports of a node that ACLs apply to.
@@ -672,7 +675,7 @@ macro_rules! table {
     /// Number of a conjunctive match, by the UUID that identifies it.
     number ConjunctionNumber(conjunction: Uuid) -> u32;
     /// The flows of a unit by node.
-    computed PlacedUnit(unit: unit::Unit) -> unit::PlacedUnit = unit::place;
+    computed PlacedUnit(unit: unit::Unit) -> Arc<unit::Resolved> = unit::place;
     /// The nodes that have the layer of a set, sorted.
     computed NodesOfLayer(set: Arc<NodeSet>) -> Arc<[NodeName]> = unit::nodes_of_layer;
 
@@ -718,8 +721,10 @@ impl Engine {
     }
 
     /// Every unit with its flows by node.
-    pub(crate) fn placed(&self) -> impl Iterator<Item = (&unit::Unit, &unit::PlacedUnit)> {
-        self.values::<PlacedUnit>()
-            .map(|(key, unit)| (&key.0, unit))
+    pub(crate) fn placed(&self) -> impl Iterator<Item = (&unit::Unit, unit::PlacedUnit)> {
+        let compiled = self.units();
+        let compiled = compiled.filter_map(|(key, it)| Some((key, unit::PlacedUnit::of(it)?)));
+        let resolved = self.values::<PlacedUnit>();
+        compiled.chain(resolved.map(|(key, it)| (&key.0, unit::PlacedUnit::Resolved(it.clone()))))
     }
 }

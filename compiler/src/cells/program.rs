@@ -6,7 +6,7 @@
 use crate::cells::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
 use crate::edge::{gateway_port, holder};
-use crate::engine::{Column, Consequence, Kind, Program};
+use crate::engine::{CellId, Column, Consequence, Kind, Program, Upkeep};
 use crate::guest::dns;
 use crate::guest::{advertisement, dhcp};
 use crate::network::topology::{
@@ -36,6 +36,10 @@ impl Program for Context {
         key.kind()
     }
 
+    fn upkeep(key: &Key) -> Upkeep {
+        key.upkeep()
+    }
+
     fn column(key: &Key) -> Column<Context> {
         key.column()
     }
@@ -52,8 +56,8 @@ impl Program for Context {
         self.change(contribution, is_added)
     }
 
-    fn replaced(&mut self, key: &Key, old: Option<&Value>, new: Option<&Value>) {
-        self.replace(key, old, new);
+    fn replaced(&mut self, cell: (CellId, &Key), old: Option<&Value>, new: Option<&Value>) {
+        self.replace(cell, old, new);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The cells that read a cell: an array while there are few, and a hash set once there are many.
+//! The cells that read a cell: an array while there are few, then a list, and at last a hash set.
 //!
 //! Both cases are common: one cell with ten thousand readers, and ten thousand cells with one
 //! reader each.
@@ -14,6 +14,9 @@ use super::CellId;
 pub(super) enum CellSet {
     Few(u8, [CellId; 3]),
     Several(u8, Box<[CellId; SEVERAL]>),
+    /// Takes half the memory of a hash set.
+    #[expect(clippy::box_collection, reason = "a vector takes three words")]
+    Listed(Box<Vec<CellId>>),
     Many(Box<FxHashSet<CellId>>),
 }
 
@@ -29,6 +32,18 @@ impl CellSet {
         let (len, array) = match self {
             CellSet::Few(len, few) => (len, &mut few[..]),
             CellSet::Several(len, several) => (len, &mut several[..]),
+            CellSet::Listed(list) if list.contains(&cell) => return false,
+            CellSet::Listed(list) if list.len() < LISTED => {
+                if list.len() == list.capacity() {
+                    list.reserve_exact(list.len() / 2);
+                }
+                list.push(cell);
+                return true;
+            }
+            CellSet::Listed(list) => {
+                *self = CellSet::Many(Box::new(list.iter().copied().chain([cell]).collect()));
+                return true;
+            }
             CellSet::Many(many) => return many.insert(cell),
         };
         let used = usize::from(*len);
@@ -43,7 +58,7 @@ impl CellSet {
             several[..used].copy_from_slice(array);
             *self = CellSet::Several(*len + 1, several);
         } else {
-            *self = CellSet::Many(Box::new(array.iter().copied().chain([cell]).collect()));
+            *self = CellSet::Listed(Box::new(array.iter().copied().chain([cell]).collect()));
         }
         true
     }
@@ -52,6 +67,12 @@ impl CellSet {
         let (len, array) = match self {
             CellSet::Few(len, few) => (len, &mut few[..]),
             CellSet::Several(len, several) => (len, &mut several[..]),
+            CellSet::Listed(list) => {
+                if let Some(at) = list.iter().position(|it| *it == cell) {
+                    list.swap_remove(at);
+                }
+                return;
+            }
             CellSet::Many(many) => {
                 many.remove(&cell);
                 return;
@@ -78,6 +99,7 @@ impl CellSet {
         match self {
             CellSet::Few(len, few) => (&few[..usize::from(*len)], None),
             CellSet::Several(len, several) => (&several[..usize::from(*len)], None),
+            CellSet::Listed(list) => (list, None),
             CellSet::Many(many) => (&[], Some(many)),
         }
     }
@@ -85,6 +107,8 @@ impl CellSet {
 
 /// With the allocator's header, this many fill 64 bytes.
 const SEVERAL: usize = 14;
+/// Most cells of a list. Searching it takes about as long as two cache misses.
+const LISTED: usize = if cfg!(test) { 20 } else { 512 };
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ use std::fmt;
 
 use super::cell_set::CellSet;
 use super::column::{Column, Typed};
-use super::{CellId, Emitted, Kind, Members, Program, Reads, Tally};
+use super::{CellId, Emitted, Kind, Members, Program, Reads, Tally, Upkeep, absent};
 
 /// See the [module](self).
 pub(super) struct Cells<P: Program> {
@@ -24,6 +24,7 @@ pub(super) struct Cells<P: Program> {
 struct Block<P: Program> {
     level: usize,
     kind: Kind,
+    upkeep: Upkeep,
     heads: Vec<Head>,
     column: Column<P>,
     /// Empty unless the cells are relations.
@@ -76,8 +77,8 @@ impl<P: Program> Cells<P> {
                 self.blocks.len() - 1
             });
             vacancies.block = Some(number);
-            CellId::try_from(number * BLOCK + self.blocks[number].grow())
-                .expect("fewer than 2^32 cells fit in memory")
+            let id = CellId::try_from(number * BLOCK + self.blocks[number].grow());
+            (id.ok().filter(|it| *it < absent::FIRST)).expect("fewer than 2^31 cells fit in memory")
         });
         let (block, at) = self.place_mut(id);
         block.heads[at] = Head::default();
@@ -105,6 +106,10 @@ impl<P: Program> Cells<P> {
 
     pub(super) fn kind(&self, id: CellId) -> Kind {
         self.place(id).0.kind
+    }
+
+    pub(super) fn upkeep(&self, id: CellId) -> Upkeep {
+        self.place(id).0.upkeep
     }
 
     pub(super) fn head(&self, id: CellId) -> &Head {
@@ -183,6 +188,7 @@ impl<P: Program> Block<P> {
         Block {
             level: P::level(key),
             kind: P::kind(key),
+            upkeep: P::upkeep(key),
             heads: Vec::new(),
             column: P::column(key),
             members: Vec::new(),

@@ -54,7 +54,7 @@ impl Index {
 /// The hash of a key. The key's enum variant changes only the highest 7 bits. The table uses these
 /// to distinguish adjacent entries, and the lowest bits to choose the position.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) struct KeyHash(u32);
+pub(super) struct KeyHash(pub(super) u32);
 
 impl KeyHash {
     pub(super) fn of(key: &impl Hash) -> KeyHash {

@@ -6,7 +6,8 @@
 //!
 //! Must not: return a value without recording the read.
 
-use super::{CellId, Emission, EmissionOf, Engine, Members, Program, Reads, Tally, Typed};
+use super::index::KeyHash;
+use super::{CellId, Emission, EmissionOf, Engine, Members, Program, Reads, Tally, Typed, Upkeep};
 
 /// Access to other cells for one computation of one cell.
 pub(crate) struct Reader<'a, P: Program> {
@@ -40,9 +41,12 @@ impl<'a, P: Program> Reader<'a, P> {
     }
 
     pub(super) fn finish(self) -> (Reads, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
-        let mut reads = Vec::from_iter(self.engine.reading.drain(self.first_read..));
-        reads.sort_unstable();
-        reads.dedup();
+        let all = &mut self.engine.reading[self.first_read..];
+        all.sort_unstable();
+        let distinct = || all.chunk_by(CellId::eq).map(|it| it[0]);
+        let mut reads = Vec::with_capacity(distinct().count());
+        reads.extend(distinct());
+        self.engine.reading.truncate(self.first_read);
         (reads.into(), self.emitted, self.diagnostics)
     }
 
@@ -70,16 +74,32 @@ impl<'a, P: Program> Reader<'a, P> {
 
     /// The members of a relation.
     pub(crate) fn relation(&mut self, key: P::Key) -> &Members<P::Member, Tally> {
+        let Engine {
+            index,
+            cells,
+            absent,
+            reading,
+            ..
+        } = &mut *self.engine;
+        if P::upkeep(&key) == Upkeep::Sparse && index.find(cells, &key).is_none() {
+            reading.push(absent.insert(KeyHash::of(&key), self.id));
+            self.check_level(&key);
+            return Members::NONE;
+        }
         let id = self.look_up(key);
         self.engine.cells.members(id)
     }
 
-    fn look_up(&mut self, key: P::Key) -> CellId {
+    fn check_level(&self, key: &P::Key) {
         assert!(
-            P::level(&key) < self.level,
+            P::level(key) < self.level,
             "a cell of level {} reads {key:?}, which is not below it",
             self.level
         );
+    }
+
+    fn look_up(&mut self, key: P::Key) -> CellId {
+        self.check_level(&key);
         let id = self.engine.current(key);
         let reads = self.engine.reading[self.first_read..].iter();
         if !reads.rev().take(RECENT_READS).any(|it| *it == id) {

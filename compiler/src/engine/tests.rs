@@ -23,6 +23,10 @@ enum Key {
     Sum,
     /// The sum and the count.
     Summary,
+    /// The first number. Demands its reader.
+    Watched,
+    /// The same number.
+    Watcher,
 }
 
 /// Counts the numbers, and records what is computed.
@@ -71,8 +75,8 @@ impl Program for Arithmetic {
             Key::Number(_) => 0,
             Key::Count | Key::Half(_) | Key::Parity(_) => 1,
             Key::Odd => 2,
-            Key::Sum => 3,
-            Key::Summary => 4,
+            Key::Sum | Key::Watched => 3,
+            Key::Summary | Key::Watcher => 4,
         }
     }
 
@@ -80,7 +84,15 @@ impl Program for Arithmetic {
         match key {
             Key::Number(_) | Key::Count => Kind::Input,
             Key::Odd => Kind::Relation,
-            Key::Half(_) | Key::Parity(_) | Key::Sum | Key::Summary => Kind::Computed,
+            _ => Kind::Computed,
+        }
+    }
+
+    fn upkeep(key: &Key) -> Upkeep {
+        match key {
+            Key::Odd => Upkeep::Sparse,
+            Key::Watched => Upkeep::Demanded,
+            _ => Upkeep::Read,
         }
     }
 
@@ -114,6 +126,11 @@ impl Program for Arithmetic {
                 let count = reader.value(Key::Count).copied().unwrap_or(0);
                 Some(sum * 1000 + count)
             }
+            Key::Watched => {
+                reader.emit(Emission::Demand(Key::Watcher));
+                reader.value(Key::Number(0)).copied()
+            }
+            Key::Watcher => reader.value(Key::Watched).copied(),
             Key::Number(_) | Key::Count | Key::Odd => unreachable!("{key:?} is not computed"),
         }
     }
@@ -126,7 +143,7 @@ impl Program for Arithmetic {
         )]
     }
 
-    fn replaced(&mut self, key: &Key, old: Option<&i32>, new: Option<&i32>) {
+    fn replaced(&mut self, (_, key): (CellId, &Key), old: Option<&i32>, new: Option<&i32>) {
         self.replaced.push((*key, old.copied(), new.copied()));
     }
 }
@@ -220,6 +237,33 @@ fn a_cell_is_dropped_with_its_last_reader_and_its_emissions_end() {
     assert_eq!(keys, [&Key::Sum]);
     let dropped = (Key::Half(1), Some(3), None);
     assert!(engine.program().replaced.contains(&dropped));
+}
+
+#[test]
+fn the_read_of_an_empty_sparse_relation_takes_no_cell_and_sees_its_first_member() {
+    let mut engine = engine();
+    engine.demand(Key::Sum);
+    run(&mut engine);
+    assert_eq!(engine.index.find(&engine.cells, &Key::Odd), None);
+    assert_eq!(engine.absent.len(), 1);
+    set(&mut engine, 0, Some(7));
+    run(&mut engine);
+    assert_eq!(engine.value(&Key::Sum), Some(&3));
+    assert_eq!(engine.absent.len(), 0);
+}
+
+#[test]
+fn a_cell_that_demands_its_reader_ends_with_its_own_demand() {
+    let mut engine = engine();
+    let demand = || vec![Emission::Demand(Key::Watched)];
+    engine.set_input(Key::Number(0), Some(5), |_, _| (demand(), Vec::new()));
+    run(&mut engine);
+    assert_eq!(engine.value(&Key::Watcher), Some(&5));
+    engine.set_input(Key::Number(0), None, |_, _| (Vec::new(), demand()));
+    assert_eq!(run(&mut engine), []);
+    for key in [Key::Number(0), Key::Watched, Key::Watcher] {
+        assert_eq!(engine.index.find(&engine.cells, &key), None, "{key:?}");
+    }
 }
 
 #[test]

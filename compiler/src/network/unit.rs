@@ -60,7 +60,9 @@ pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
 /// Compiles the flows and groups of a unit. `None` if it has none.
 pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<CompiledUnit>> {
     reader.count_unit();
-    write(reader, &unit).finish(reader)
+    let mut compiled = write(reader, &unit).finish(reader)?;
+    placement::request(reader, unit, &mut compiled);
+    Some(Arc::new(compiled))
 }
 
 /// Writes the logical flows of a compiled unit again, without lowering them. A controller does not

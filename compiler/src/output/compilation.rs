@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use openflow_rs::internal::{PackedFlow, Packer, check_bundled_length};
 use openflow_rs::{
-    Action, BundleAdd, CtFlush, EncodeError, EncodedFlow, EncodedKey, Flow, Group, Message, Meter,
-    MeterCommand, MeterMod,
+    Action, BundleAdd, CtFlush, EncodeError, EncodedKey, Flow, Group, Message, Meter, MeterCommand,
+    MeterMod,
 };
 
 use crate::diagnostic::Diagnostic;
@@ -34,10 +35,26 @@ pub(crate) use node_state::MAX_PARTS;
 pub use node_state::NodeState;
 
 /// An encoded flow. It contains little else, because there are very many.
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Debug)]
 pub struct CompiledFlow {
-    encoded: EncodedFlow,
+    packed: PackedFlow,
     traits: Traits,
+    /// Empty unless a user of the public API has called [`CompiledFlow::add`].
+    message: OnceLock<Box<Bytes>>,
+}
+
+impl PartialEq for CompiledFlow {
+    fn eq(&self, other: &CompiledFlow) -> bool {
+        self.packed == other.packed
+    }
+}
+
+impl Eq for CompiledFlow {}
+
+/// Returns the message that adds a flow. Unlike [`CompiledFlow::add`], this takes no memory.
+#[must_use]
+pub fn packed(flow: &CompiledFlow) -> &PackedFlow {
+    &flow.packed
 }
 
 /// Facts about a flow's actions that are needed without decoding it.
@@ -74,20 +91,31 @@ impl CompiledFlow {
     pub fn new(flow: Flow) -> Result<CompiledFlow, EncodeError> {
         Ok(CompiledFlow {
             traits: Traits::of(&flow),
-            encoded: EncodedFlow::new(flow)?,
+            packed: PackedFlow::alone(flow)?,
+            message: OnceLock::new(),
+        })
+    }
+
+    /// Like [`CompiledFlow::new`], but shares bytes with similar flows of the packer.
+    fn packed_by(packer: &mut Packer, flow: Flow) -> Result<CompiledFlow, EncodeError> {
+        Ok(CompiledFlow {
+            traits: Traits::of(&flow),
+            packed: packer.pack(flow)?,
+            message: OnceLock::new(),
         })
     }
 
     /// Identifies the flow in a switch.
     #[must_use]
     pub fn key(&self) -> &EncodedKey {
-        self.encoded.key()
+        self.packed.key()
     }
 
     /// A complete OFPT_FLOW_MOD that adds or replaces the flow, with transaction ID 0.
     #[must_use]
     pub fn add(&self) -> &Bytes {
-        self.encoded.add()
+        let unpack = || Box::new(self.packed.to_bytes());
+        (self.packed.whole()).unwrap_or_else(|| self.message.get_or_init(unpack))
     }
 
     /// Number of the meter that the flow uses. `None` if it uses none.
@@ -114,14 +142,14 @@ impl CompiledFlow {
     /// only in its own flows: conjunctive flows, which it combines, and ACLs, which it hashes
     /// (`compilation/generation.rs`).
     pub(crate) fn is_shareable(&self) -> bool {
-        let fits = BundleAdd::check_length(self.add()).is_ok();
+        let fits = check_bundled_length(self.packed.length()).is_ok();
         fits && !self.is_conjunctive() && !generation::counts(self)
     }
 
     /// Decodes the flow, in the same canonical form as the flows of a dump.
     #[must_use]
     pub fn flow(&self) -> Flow {
-        self.encoded.flow()
+        self.packed.flow()
     }
 }
 

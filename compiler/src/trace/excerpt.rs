@@ -26,6 +26,7 @@ use weft_schema::internal::domain_name::Pattern;
 
 use crate::cells::cell;
 use crate::compiler::Compiler;
+use crate::engine::Typed as _;
 use crate::legacy::flows as frozen;
 use crate::network::node::NodeName;
 use crate::network::unit::{self, is_on};
@@ -229,11 +230,14 @@ impl Network for Excerpt<'_> {
         packet: &Packet,
     ) -> Vec<Cow<'_, LogicalFlow>> {
         let compiler = self.compiler.borrow();
-        let mut units = compiler
-            .engine()
+        let engine = compiler.engine();
+        let cells = engine
             .program()
             .units
             .look_up(node, datapath, stage, packet);
+        let cells = cells.into_iter().map(|it| engine.key(it));
+        let units = cells.filter_map(cell::CompiledUnit::from_key);
+        let mut units = BTreeSet::from_iter(units.map(|it| it.0));
         for symbol in PortSymbol::ALL {
             units.extend(compiler.acls_about(packet.port(*symbol)));
         }

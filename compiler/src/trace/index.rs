@@ -10,21 +10,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
-use std::sync::Arc;
 
 use rustc_hash::FxBuildHasher;
 use weft_expr::{Expr, Operand, Packet, Part, PortOperand, PortSymbol, Relation};
 
+use crate::engine::CellId;
 use crate::network::node::NodeName;
-use crate::output::compilation::unit::{TraceKey, Unit};
+use crate::output::compilation::unit::TraceKey;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
 use crate::pipeline::stage::Stage;
 
 /// The units that have logical flows, by the keys of these flows.
 #[derive(Debug, Default)]
 pub(crate) struct UnitIndex {
-    /// No entry has `None`. It is the lower bound of the range that a look-up reads.
-    units: BTreeSet<(TraceKey, Option<Arc<Unit>>)>,
+    /// Each unit as its cell.
+    units: BTreeSet<(TraceKey, CellId)>,
     /// The fields and masks in the keys of each stage. There are few, so none is removed.
     compared: BTreeMap<Stage, BTreeSet<(Part, u128)>>,
 }
@@ -61,16 +61,15 @@ impl UnitIndex {
     }
 
     /// Replaces the keys of a unit. Both lists are sorted.
-    pub(crate) fn replace(&mut self, unit: &Unit, old: &[TraceKey], new: &[TraceKey]) {
+    pub(crate) fn replace(&mut self, unit: CellId, old: &[TraceKey], new: &[TraceKey]) {
         if old == new {
             return;
         }
-        let unit = Some(Arc::new(unit.clone()));
         for key in old.iter().filter(|it| new.binary_search(it).is_err()) {
-            self.units.remove(&(*key, unit.clone()));
+            self.units.remove(&(*key, unit));
         }
         for key in new.iter().filter(|it| old.binary_search(it).is_err()) {
-            self.units.insert((*key, unit.clone()));
+            self.units.insert((*key, unit));
         }
     }
 
@@ -80,7 +79,7 @@ impl UnitIndex {
         datapath: DatapathRef,
         stage: Stage,
         packet: &Packet,
-    ) -> BTreeSet<Unit> {
+    ) -> BTreeSet<CellId> {
         let fields = self.compared.get(&stage).into_iter().flatten();
         let fields = fields.map(|(part, mask)| Equality::field(*part, *mask, packet.get(*part)));
         let ports = PortSymbol::ALL
@@ -90,8 +89,8 @@ impl UnitIndex {
         for equality in fields.chain(ports).chain([Equality::None]) {
             for datapath in [Datapath::One(datapath), Datapath::Every(datapath.kind)] {
                 for key in [None, Some(node)].map(|node| equality.key(datapath, node)) {
-                    let filed = self.units.range((key, None)..).take_while(|it| it.0 == key);
-                    units.extend(filed.filter_map(|it| it.1.as_deref().cloned()));
+                    let filed = self.units.range((key, 0)..).take_while(|it| it.0 == key);
+                    units.extend(filed.map(|it| it.1));
                 }
             }
         }
@@ -142,6 +141,7 @@ impl Equality<'_> {
     }
 
     fn key(self, datapath: Datapath, node: Option<&NodeName>) -> TraceKey {
-        TraceKey(FxBuildHasher.hash_one((self, datapath, node)))
+        let [a, b, c, d, ..] = FxBuildHasher.hash_one((self, datapath, node)).to_le_bytes();
+        TraceKey(u32::from_le_bytes([a, b, c, d]))
     }
 }

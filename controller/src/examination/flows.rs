@@ -8,9 +8,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openflow_rs::{Action, EncodedFlow, Flow, FlowDesc, Group, MultipartReply};
+use openflow_rs::internal::PackedFlow;
+use openflow_rs::{Action, Flow, FlowDesc, Group, MultipartReply};
 use rustc_hash::FxHashMap;
-use weft_compiler::internal::{Stage, is_address_flow};
+use weft_compiler::internal::{Stage, is_address_flow, packed};
 use weft_compiler::pipeline::table;
 use weft_compiler::{CompiledFlow, CompiledGroup};
 use weft_inspect::exam::{Drift, Entry};
@@ -69,11 +70,11 @@ impl Compiled {
             }
         };
         for entry in found {
-            let encoded = EncodedFlow::new(entry.flow.clone()).ok();
+            let encoded = PackedFlow::alone(entry.flow.clone()).ok();
             let wanted = encoded.as_ref().and_then(|it| unseen.remove(it.key()));
             let lasts = entry.idle_timeout == 0 && entry.hard_timeout == 0;
             let drift = match wanted.zip(encoded) {
-                Some((wanted, found)) if lasts && wanted.0.add() == found.add() => None,
+                Some((wanted, found)) if lasts && *packed(&wanted.0) == found => None,
                 Some(_) => Some(Drift::Changed),
                 // Not compiled, but expected: learnt flows, and those that the session adds for
                 // counting connections, for domain names, and as markers.

@@ -8,7 +8,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use openflow_rs::{EncodedKey, Message};
-use weft_compiler::internal::{Digested, Layer, LayerId, NodeLayers, SharedMap};
+use weft_compiler::internal::{Digested, Layer, LayerId, NodeLayers, SharedMap, packed};
 use weft_compiler::{CompiledFlow, CompiledGroup};
 
 use super::format::{self, Group, Hex, Layers};
@@ -32,7 +32,7 @@ impl Recorded for CompiledFlow {
 
     fn write(key: &EncodedKey, entry: Option<&Self>) -> Hex {
         Hex(match entry {
-            Some(flow) => flow.add().clone(),
+            Some(flow) => packed(flow).to_bytes(),
             // A key is recorded as the message that deletes it, which is shorter than its flow.
             None => key.delete_strict().unwrap_or_default(),
         })

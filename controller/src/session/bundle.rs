@@ -31,12 +31,12 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use openflow_rs::{ALL_METERS, BundleControl, BundleStep, EncodeError, ErrorMessage, Group};
-use weft_compiler::internal::{FlowLayer, GroupLayer, uses_groups};
+use weft_compiler::internal::{FlowLayer, GroupLayer, packed, uses_groups};
 use weft_compiler::pipeline::table;
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
 use super::ledger::{Change, Held, Keyed};
-use super::outgoing::{LAYER_BUNDLE, LAYER_XID, Outgoing, WholeLayer};
+use super::outgoing::{Inner, LAYER_BUNDLE, LAYER_XID, Outgoing, WholeLayer};
 use super::{after, group, request};
 
 /// A bundle in flight.
@@ -145,7 +145,7 @@ impl Bundle {
         let mut writer = Writing {
             xid: first,
             outgoing: Outgoing::default(),
-            items: Vec::new(),
+            items: Vec::with_capacity(plan.flows.len() + plan.groups.len() + plan.meters.len()),
         };
         let is_bundled = start == Start::Blank || plan.needs_bundle();
         let whole = (
@@ -169,7 +169,7 @@ impl Bundle {
                 let flows = request::clear_tables(|it| !table::is_learnt(it));
                 for delete in flows.chain([request::delete_all_groups()]) {
                     let message = request::encode(writer.xid, delete);
-                    writer.add(id, message)?;
+                    writer.add(id, Inner::Other(message))?;
                 }
             }
             let is_put = |change: &Change<CompiledGroup>| matches!(change, Change::Put { .. });
@@ -349,7 +349,7 @@ fn tally<'a, V: Keyed + 'a>(
 
 /// The messages of one change.
 enum Messages {
-    One(Bytes),
+    One(Inner),
     /// They change single buckets of a group.
     ByBuckets(Vec<Bytes>),
 }
@@ -357,7 +357,9 @@ enum Messages {
 impl What {
     fn messages(&self) -> Result<Messages, EncodeError> {
         let message = match self {
-            What::Flow(Change::Put { entry, .. }) => entry.add().clone(),
+            What::Flow(Change::Put { entry, .. }) => {
+                return Ok(Messages::One(Inner::Flow(packed(entry).clone())));
+            }
             What::Flow(Change::Remove(key)) => key.delete_strict()?,
             What::Group(Change::Put { entry, held }) => match held {
                 Held::Nothing => entry.add().clone(),
@@ -374,7 +376,7 @@ impl What {
             },
             What::Meter(Change::Remove(id)) => request::delete_meter(0, *id),
         };
-        Ok(Messages::One(message))
+        Ok(Messages::One(Inner::Other(message)))
     }
 }
 
@@ -429,10 +431,10 @@ impl Writing {
                 by_buckets: one.is_none(),
                 refused: false,
             });
-            for message in one.into_iter().chain(several) {
+            for message in one.into_iter().chain(several.into_iter().map(Inner::Other)) {
                 match bundle {
                     Some(bundle) => self.add(bundle, message)?,
-                    None => self.send(|xid| numbered(&message, xid)),
+                    None => self.send(|xid| message.read(|it| numbered(it, xid))),
                 }
             }
         }
@@ -440,7 +442,7 @@ impl Writing {
     }
 
     /// Appends a message that belongs to the bundle.
-    fn add(&mut self, bundle: u32, message: Bytes) -> Result<(), EncodeError> {
+    fn add(&mut self, bundle: u32, message: Inner) -> Result<(), EncodeError> {
         self.outgoing.push_bundled(bundle, self.xid, message)?;
         self.xid = after(self.xid);
         Ok(())
@@ -458,8 +460,8 @@ fn position(first: u32, xid: u32) -> Option<u32> {
 }
 
 /// Returns an encoded message with another transaction ID.
-fn numbered(message: &Bytes, xid: u32) -> Bytes {
-    let mut bytes = BytesMut::from(&message[..]);
+fn numbered(message: &[u8], xid: u32) -> Bytes {
+    let mut bytes = BytesMut::from(message);
     if let Some(place) = bytes.get_mut(XID) {
         place.copy_from_slice(&xid.to_be_bytes());
     }

@@ -18,14 +18,14 @@
 //! Invariant: a switch gets the same entries with any contents of the table.
 //! Must not: grow without limit, whatever switches list.
 
-use std::hash::BuildHasher as _;
+use std::hash::{BuildHasher as _, Hash};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
 
 use bytes::Bytes;
-use openflow_rs::internal::Listed;
+use openflow_rs::internal::{Listed, PackedFlow};
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
-use weft_compiler::internal::{Layer, LayerId, SharedMap};
+use weft_compiler::internal::{Layer, LayerId, SharedMap, packed};
 use weft_compiler::{CompiledFlow, CompiledGroup};
 
 use super::bits::Bits;
@@ -41,9 +41,14 @@ pub(crate) struct KnownEntries {
 
 /// A flow or a group.
 pub(super) trait Encoded: Keyed<Key: std::fmt::Debug> {
-    /// Returns the message that adds the entry. It differs between any two entries that a switch
-    /// can tell apart.
-    fn message(&self) -> &Bytes;
+    /// The message that adds an entry. It differs between any two entries that a switch can tell
+    /// apart.
+    type Message: Clone + Eq + Hash + std::fmt::Debug;
+
+    fn message(&self) -> &Self::Message;
+
+    /// Returns the length of the message, in bytes.
+    fn length(&self) -> usize;
 }
 
 /// The current table for one kind of entries.
@@ -67,7 +72,7 @@ struct Table<V: Encoded> {
     /// Positions in `listings`, by the hash of the bytes. After a collision, one entry stays
     /// unknown.
     by_hash: FxHashMap<u64, usize>,
-    by_message: FxHashMap<Bytes, usize>,
+    by_message: FxHashMap<V::Message, usize>,
     /// By number.
     entries: Vec<Arc<V>>,
     /// The version of each layer that was last compared, and the numbers of its entries.
@@ -170,7 +175,7 @@ impl<V: Encoded> Table<V> {
         visit();
         let number = self.by_message.entry(entry.message().clone());
         *number.or_insert_with(|| {
-            self.bytes += entry.message().len() + SLOT;
+            self.bytes += entry.length() + SLOT;
             self.entries.push(Arc::clone(entry));
             self.entries.len() - 1
         })
@@ -207,14 +212,26 @@ fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
 }
 
 impl Encoded for CompiledFlow {
-    fn message(&self) -> &Bytes {
-        self.add()
+    type Message = PackedFlow;
+
+    fn message(&self) -> &PackedFlow {
+        packed(self)
+    }
+
+    fn length(&self) -> usize {
+        packed(self).length()
     }
 }
 
 impl Encoded for CompiledGroup {
+    type Message = Bytes;
+
     fn message(&self) -> &Bytes {
         self.add()
+    }
+
+    fn length(&self) -> usize {
+        self.add().len()
     }
 }
 

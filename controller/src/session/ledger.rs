@@ -121,6 +121,11 @@ where
         self.desire_changed(key);
     }
 
+    /// Makes room for changes of this number of keys. A growing table reads all its entries.
+    pub(super) fn expect(&mut self, keys: usize) {
+        self.desired.reserve(keys);
+    }
+
     /// Sets all layers. A key may be visible in only one, and then [`Ledger::want`] must not set
     /// it.
     pub(super) fn want_layers(&mut self, layers: &[Layer<V::Key, V>]) {
@@ -205,7 +210,9 @@ where
     pub fn begin_reading(&mut self) {
         self.layers.begin_reading();
         self.in_flight = 0;
-        std::mem::swap(&mut self.desired, &mut self.current);
+        if self.desired.len() < self.current.len() {
+            std::mem::swap(&mut self.desired, &mut self.current);
+        }
         self.desired.extend(self.current.drain());
         self.installed.clear();
         self.foreign.clear();
@@ -325,6 +332,8 @@ where
     /// Returns the differences, ordered by key, and marks them as planned.
     pub fn plan(&mut self) -> Vec<Change<V>> {
         self.shrink();
+        // For the entries that the plan installs.
+        self.current.reserve(self.desired.len());
         let mut keys: Vec<V::Key> = Vec::new();
         match std::mem::replace(&mut self.dirty, Dirty::Some(BTreeSet::new())) {
             Dirty::Some(dirty) => keys.extend(dirty),

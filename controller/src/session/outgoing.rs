@@ -8,14 +8,17 @@
 //! [`LAYER_BUNDLE`] and have the transaction ID [`LAYER_XID`].
 
 use bytes::Bytes;
-use openflow_rs::internal::append_bundled;
-use openflow_rs::{BundleAdd, EncodeError};
-use weft_compiler::internal::{FlowLayer, GroupLayer};
+use openflow_rs::EncodeError;
+use openflow_rs::internal::{PackedFlow, append_bundled, check_bundled_length};
+use weft_compiler::internal::{FlowLayer, GroupLayer, packed};
 
 /// ID of each bundle with whole layers. A session has one bundle at a time, so it can reuse the ID.
 pub(super) const LAYER_BUNDLE: u32 = 0;
 /// Transaction ID of all messages of a whole layer.
 pub(super) const LAYER_XID: u32 = u32::MAX;
+
+/// Length of a message that adds a flow to a bundle, in bytes.
+const USUAL_LENGTH: usize = 200;
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,9 +32,33 @@ enum Piece {
     Bundled {
         bundle: u32,
         xid: u32,
-        inner: Bytes,
+        inner: Inner,
     },
     Layer(WholeLayer),
+}
+
+/// A message that a bundle may contain.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Inner {
+    Flow(PackedFlow),
+    Other(Bytes),
+}
+
+impl Inner {
+    /// Passes the message's bytes to a function.
+    pub(super) fn read<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
+        match self {
+            Inner::Flow(flow) => flow.read(read),
+            Inner::Other(bytes) => read(bytes),
+        }
+    }
+
+    fn length(&self) -> usize {
+        match self {
+            Inner::Flow(flow) => flow.length(),
+            Inner::Other(bytes) => bytes.len(),
+        }
+    }
 }
 
 /// A layer that is sent as a whole.
@@ -49,17 +76,19 @@ impl WholeLayer {
             WholeLayer::Flows(it) => it.hidden_positions(),
             WholeLayer::Groups(it) => it.hidden_positions(),
         };
-        let append = |messages: &mut Vec<u8>, inner: &Bytes| {
+        let append = |messages: &mut Vec<u8>, inner: &[u8]| {
             append_bundled(messages, LAYER_BUNDLE, LAYER_XID, inner)
                 .expect("a layer's entries fit");
         };
         let shards = hidden.into_iter().enumerate();
         shards.flat_map(move |(shard, hidden)| {
-            let packed = match &self {
-                WholeLayer::Flows(it) => it.entries.packed(shard, |all, it| append(all, it.add())),
+            let block = match &self {
+                WholeLayer::Flows(it) => it
+                    .entries
+                    .packed(shard, |all, flow| packed(flow).read(|it| append(all, it))),
                 WholeLayer::Groups(it) => it.entries.packed(shard, |all, it| append(all, it.add())),
             };
-            packed.map_or_else(Vec::new, |packed| packed.without(&hidden))
+            block.map_or_else(Vec::new, |it| it.without(&hidden))
         })
     }
 }
@@ -78,9 +107,9 @@ impl Outgoing {
         &mut self,
         bundle: u32,
         xid: u32,
-        inner: Bytes,
+        inner: Inner,
     ) -> Result<(), EncodeError> {
-        BundleAdd::check_length(&inner)?;
+        check_bundled_length(inner.length())?;
         self.0.push(Piece::Bundled { bundle, xid, inner });
         Ok(())
     }
@@ -100,12 +129,17 @@ impl Outgoing {
     pub(crate) fn into_blocks(self, bytes: usize) -> impl Iterator<Item = Bytes> + Send {
         let mut pieces = self.0.into_iter().peekable();
         let next = move || {
+            // A growing block would be copied several times.
+            let is_long = pieces.len() > bytes / USUAL_LENGTH;
             let mut block = Vec::new();
             while let Some(Piece::Bundled { bundle, xid, inner }) = pieces.peek()
                 && block.len() <= bytes
             {
-                append_bundled(&mut block, *bundle, *xid, inner)
-                    .expect("push_bundled has checked it");
+                if is_long && block.is_empty() {
+                    block.reserve(bytes + 4 * USUAL_LENGTH);
+                }
+                let appended = inner.read(|it| append_bundled(&mut block, *bundle, *xid, it));
+                appended.expect("push_bundled has checked it");
                 pieces.next();
             }
             if !block.is_empty() {

@@ -14,7 +14,7 @@ use std::borrow::Borrow;
 
 use openflow_rs::internal::{Listed, Listing};
 use openflow_rs::{EncodedKey, Flow, FlowDesc, Group, MultipartReply, Part};
-use weft_compiler::internal::AddressFlow;
+use weft_compiler::internal::{AddressFlow, packed};
 use weft_compiler::pipeline::table;
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
@@ -270,7 +270,7 @@ impl Reading {
         if !is_same {
             connections.found_flow(flow);
         }
-        self.count(is_same, flow.add().len().saturating_add(ENTRY));
+        self.count(is_same, packed(flow).length().saturating_add(ENTRY));
         is_same.then(|| flow.key().clone())
     }
 

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use openflow_rs::internal::Packer;
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
 
@@ -18,7 +19,7 @@ use super::{Emission, Holding, Key, Value};
 use crate::cells::cell;
 use crate::cells::key_table::KeyTable;
 use crate::edge::holder::model::{HolderGroup, Watch, Watches};
-use crate::engine::Consequence;
+use crate::engine::{CellId, Consequence};
 use crate::input::Options;
 use crate::network::model::{Fact, LocationChange, Locations};
 use crate::network::node::NodeName;
@@ -49,6 +50,8 @@ pub(crate) struct Context {
     locations: FxHashMap<Uuid, Locations>,
     /// Finds the units (pieces of the network) that a traced packet may match.
     pub(crate) units: UnitIndex,
+    /// Lets similar flows share their bytes.
+    pub(crate) packer: Packer,
     /// Units that are placed differently since this was last taken.
     pub(crate) replaced: Vec<Replaced>,
     /// Layers with other nodes since this was last taken. `None` if no unit uses the layer now.
@@ -144,6 +147,7 @@ impl Context {
             assignments: None,
             locations: FxHashMap::default(),
             units: UnitIndex::default(),
+            packer: Packer::default(),
             replaced: Vec::new(),
             layer_nodes: BTreeMap::new(),
             units_compiled: 0,
@@ -222,7 +226,12 @@ impl Context {
     }
 
     /// Records the changes of cells that the compiler or its caller has to act on.
-    pub(crate) fn replace(&mut self, key: &Key, old: Option<&Value>, new: Option<&Value>) {
+    pub(crate) fn replace(
+        &mut self,
+        (id, key): (CellId, &Key),
+        old: Option<&Value>,
+        new: Option<&Value>,
+    ) {
         if let (Key::Residence(router), Some(assignments)) = (key, &mut self.assignments) {
             let node = new.and_then(cell::Residence::held).cloned();
             assignments.residences.insert(*router, node);
@@ -234,11 +243,10 @@ impl Context {
                 .insert(*port, nodes.and_then(|it| it.first().cloned()));
         }
         if let Key::CompiledUnit(unit) = key {
-            let [old, new] = [old, new].map(|it| {
-                it.and_then(cell::CompiledUnit::held)
-                    .map_or(&[][..], |it| &it.trace_keys)
-            });
-            self.units.replace(unit, old, new);
+            let both = [old, new].map(|it| it.and_then(cell::CompiledUnit::held));
+            let [old, new] = both.map(|it| it.map_or(&[][..], |it| &it.trace_keys));
+            self.units.replace(id, old, new);
+            self.place(unit, both.map(|it| it.and_then(PlacedUnit::of)));
         }
         if let Key::NodesOfLayer(set) = key {
             let nodes = new.and_then(cell::NodesOfLayer::held).cloned();
@@ -262,11 +270,15 @@ impl Context {
             self.holders.mirrors.insert(node.clone(), new);
         }
         if let Key::PlacedUnit(unit) = key {
-            self.replaced.push(Replaced {
-                unit: unit.clone(),
-                old: old.and_then(cell::PlacedUnit::held).cloned(),
-                new: new.and_then(cell::PlacedUnit::held).cloned(),
-            });
+            let both = [old, new].map(|it| it.and_then(cell::PlacedUnit::held).cloned());
+            self.place(unit, both.map(|it| it.map(PlacedUnit::Resolved)));
+        }
+    }
+
+    fn place(&mut self, unit: &Unit, [old, new]: [Option<PlacedUnit>; 2]) {
+        if old.is_some() || new.is_some() {
+            let unit = unit.clone();
+            self.replaced.push(Replaced { unit, old, new });
         }
     }
 }
@@ -288,7 +300,7 @@ fn relocate(router: Uuid, change: LocationChange) -> Vec<Consequence<Context>> {
         LocationChange::Prefix(prefix, node, is_added) => {
             let unit = Unit::Location(router, node.clone());
             let member = Emission::member(cell::LocationPrefixes(router, node), prefix);
-            let demand = Emission::demand(cell::PlacedUnit(unit));
+            let demand = Emission::demand(cell::CompiledUnit(unit));
             match is_added {
                 true => vec![Consequence::Add(member), Consequence::Add(demand)],
                 false => vec![Consequence::Remove(demand), Consequence::Remove(member)],

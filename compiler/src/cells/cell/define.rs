@@ -44,6 +44,13 @@ macro_rules! define_cells {
                 }
             }
 
+            /// When the cell exists.
+            pub(crate) const fn upkeep(&self) -> Upkeep {
+                match self {
+                    $(Key::$name { .. } => upkeep_of!($form),)+
+                }
+            }
+
             /// How the cell gets its value.
             pub(crate) const fn kind(&self) -> Kind {
                 match self {
@@ -112,6 +119,9 @@ macro_rules! value_of {
     (relation $member:ty) => {
         Infallible
     };
+    (sparse $member:ty) => {
+        Infallible
+    };
     ($form:ident $value:ty) => {
         $value
     };
@@ -120,6 +130,12 @@ macro_rules! value_of {
 macro_rules! kind_of {
     (relation) => {
         Kind::Relation
+    };
+    (sparse) => {
+        Kind::Relation
+    };
+    (demanded) => {
+        Kind::Computed
     };
     (computed) => {
         Kind::Computed
@@ -132,7 +148,22 @@ macro_rules! kind_of {
     };
 }
 
+macro_rules! upkeep_of {
+    (sparse) => {
+        Upkeep::Sparse
+    };
+    (demanded) => {
+        Upkeep::Demanded
+    };
+    ($form:ident) => {
+        Upkeep::Read
+    };
+}
+
 macro_rules! implement {
+    (sparse $name:ident $member:ty) => {
+        implement!(relation $name $member);
+    };
     (relation $name:ident $member:ty) => {
         impl Relation for $name {
             type Member = $member;
@@ -150,4 +181,4 @@ macro_rules! implement {
     };
 }
 
-pub(super) use {define_cells, implement, kind_of, value_of};
+pub(super) use {define_cells, implement, kind_of, upkeep_of, value_of};

@@ -139,7 +139,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, router: Uuid) {
         reader.put(domain.clone(), node.clone());
     }
     reader.demand(cell::HolderGroup(router));
-    reader.demand(cell::PlacedUnit(Unit::Redirect(router)));
+    reader.demand(cell::CompiledUnit(Unit::Redirect(router)));
     if candidates.nodes.len() > 1 {
         holder::row::watch_in_domain(reader, domain.0, &candidates.nodes);
     }

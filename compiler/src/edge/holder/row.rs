@@ -228,7 +228,7 @@ pub(crate) fn use_on(reader: &mut Reader<'_>, group: Uuid, user: NodeName) {
     };
     watch_from(reader, &user, &resolved.candidates);
     if resolved.duty != Duty::Route {
-        reader.demand(cell::PlacedUnit(Unit::Holder(group, user)));
+        reader.demand(cell::CompiledUnit(Unit::Holder(group, user)));
     }
 }
 
@@ -245,7 +245,10 @@ pub(crate) fn watch_in_domain(reader: &mut Reader<'_>, component: Uuid, gateways
 pub(crate) fn watch_from(reader: &mut Reader<'_>, user: &NodeName, gateways: &[NodeName]) {
     for gateway in gateways {
         reader.put(cell::WatchedBy(user.clone()), gateway.clone());
-        reader.demand(cell::PlacedUnit(Unit::Watch(user.clone(), gateway.clone())));
+        reader.demand(cell::CompiledUnit(Unit::Watch(
+            user.clone(),
+            gateway.clone(),
+        )));
     }
     reader.demand(cell::Watches(user.clone()));
 }

@@ -45,7 +45,7 @@ pub(crate) fn of_switch(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<[Uu
     }
     let row = reader.read(cell::SwitchRow(switch)).cloned()?;
     for port in &row.ports {
-        reader.demand(cell::PlacedUnit(Unit::Solicitations(*port)));
+        reader.demand(cell::CompiledUnit(Unit::Solicitations(*port)));
     }
     if ports.len() > ROUTERS_MAX {
         let message = format!(

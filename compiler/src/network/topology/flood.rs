@@ -38,7 +38,7 @@ pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid) -> Option<FloodReach>
     if nodes < 2 || !reader.is_empty(cell::LocalnetsOf(switch)) {
         return Some(FloodReach::ListOfEachNode);
     }
-    reader.demand(cell::PlacedUnit(Unit::shared_groups(switch)));
+    reader.demand(cell::CompiledUnit(Unit::shared_groups(switch)));
     Some(FloodReach::SharedList)
 }
 

@@ -57,7 +57,7 @@ pub(crate) fn plugs(
         // The node may hold no other port of the switch, and be in the domain only for a router.
         // Then nothing else demands the switch's multicast groups there.
         let groups = Unit::Groups(switch, node.clone());
-        reader.demand(cell::PlacedUnit(groups));
+        reader.demand(cell::CompiledUnit(groups));
         plugs.insert(node, ofport);
     }
     if let Some((node, rival)) = overruled

@@ -28,8 +28,8 @@ pub(crate) fn interfaces(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[Pla
         reader.put(domain.clone(), node.clone());
         reader.put(cell::NodesOfSwitch(port.switch), node.clone());
         reader.put(cell::PortsAt(port.switch, node.clone()), uuid);
-        reader.demand(cell::PlacedUnit(Unit::Groups(port.switch, node.clone())));
-        reader.demand(cell::PlacedUnit(Unit::Localport(uuid, node)));
+        reader.demand(cell::CompiledUnit(Unit::Groups(port.switch, node.clone())));
+        reader.demand(cell::CompiledUnit(Unit::Localport(uuid, node)));
         places.push(place);
     }
     Some(places.into())

@@ -69,7 +69,7 @@ pub(crate) fn asking_nodes(
         }
     }
     for node in &nodes {
-        reader.demand(cell::PlacedUnit(Unit::Groups(switch, node.clone())));
+        reader.demand(cell::CompiledUnit(Unit::Groups(switch, node.clone())));
     }
     (!nodes.is_empty()).then(|| Arc::new(nodes))
 }

@@ -52,7 +52,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
         reader.put(domain.clone(), node.clone());
         join_switch(reader, (port, &switch_port), node);
     }
-    reader.demand(cell::PlacedUnit(Unit::Port(port)));
+    reader.demand(cell::CompiledUnit(Unit::Port(port)));
     // In a *switched* subnet, which spans nodes, routers compute the destination MAC from the IP
     // address. If this port's MAC is derived from an address that it does not have, it would
     // receive that address's packets. So that subnet must not be switched.
@@ -125,7 +125,7 @@ fn join_switch(reader: &mut Reader<'_>, (port, switch_port): (Uuid, &SwitchPort)
         reader.put(cell::UnknownPortsAt(switch, node.clone()), port);
     }
     let groups = Unit::Groups(switch, node.clone());
-    reader.demand(cell::PlacedUnit(groups));
+    reader.demand(cell::CompiledUnit(groups));
 }
 
 /// If a router runs on only one node, adds that node to its domain, even if it holds no port.

@@ -124,7 +124,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
         }
         for gateway in &gateways {
             reader.put(cell::HostRoutedOf(router), switch);
-            reader.demand(cell::PlacedUnit(Unit::Gateway(router, (*gateway).into())));
+            reader.demand(cell::CompiledUnit(Unit::Gateway(router, (*gateway).into())));
         }
     }
     Some(Arc::new(ParsedRouterPort {

@@ -11,7 +11,7 @@
 //!
 //! Rows are not validated here. The demanded cells do that.
 //!
-//! A `PlacedUnit` is the cell with the flows of one piece of the network, such as a port. Each
+//! A `CompiledUnit` is the cell with the flows of one piece of the network, such as a port. Each
 //! `Contribution` here requests a number.
 
 use std::sync::Arc;
@@ -213,7 +213,7 @@ impl Listed {
 
 /// Returns the emission that makes the engine compile a unit and place its flows.
 fn demand_flows(unit: Unit) -> Emission {
-    Emission::demand(cell::PlacedUnit(unit))
+    Emission::demand(cell::CompiledUnit(unit))
 }
 
 /// Returns the entries of all lists in a row.

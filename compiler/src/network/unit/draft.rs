@@ -172,7 +172,7 @@ impl Draft {
             scope: Scope::Everywhere,
             owner: self.owner,
         };
-        let names = &mut ReaderNames(reader, &Target::Any);
+        let names = &mut ReaderNames(reader, &Target::Any, &mut Recent::default());
         // If lowering fails, the empty list of actions drops the packet.
         lowering::lower_actions(&flow, names).unwrap_or_default()
     }
@@ -223,14 +223,16 @@ impl Draft {
     }
 
     /// Lowers and encodes everything. `None` if there are no flows and groups.
-    pub(super) fn finish(self, reader: &mut Reader<'_>) -> Option<Arc<CompiledUnit>> {
+    pub(super) fn finish(self, reader: &mut Reader<'_>) -> Option<CompiledUnit> {
         let old = reader.before::<cell::CompiledUnit>();
+        let expected = self.flows.len() + self.physical.len();
         let mut finish = Finish {
             owner: self.owner,
             name: self.name,
-            builder: UnitBuilder::new(old.map(Arc::as_ref)),
+            builder: UnitBuilder::new(old.map(Arc::as_ref), expected),
             logical: Vec::new(),
             has_remote_flows: false,
+            recent: Recent::default(),
         };
         let index = &mut reader.program_mut().units;
         let mut keys = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.key_of(flow)));
@@ -262,7 +264,7 @@ impl Draft {
         };
         let is_empty = unit.parts.is_empty() && unit.logical.is_empty();
         // Traces follow packets to remote nodes too, and find only units that exist.
-        (!is_empty || finish.has_remote_flows).then(|| Arc::new(unit))
+        (!is_empty || finish.has_remote_flows).then_some(unit)
     }
 }
 
@@ -285,6 +287,15 @@ struct Finish<'a> {
     logical: Vec<LogicalFlow>,
     /// True if flows were left out, because only a node of another controller needs them.
     has_remote_flows: bool,
+    recent: Recent,
+}
+
+/// The last answers of the reader. Most flows of a unit name the same node, switch and port.
+#[derive(Default)]
+struct Recent {
+    is_remote: Option<(NodeName, bool)>,
+    datapath: Option<(uuid::Uuid, Option<DatapathKey>)>,
+    port: Option<(DatapathRef, Arc<str>, Option<PortKey>)>,
 }
 
 impl Finish<'_> {
@@ -302,7 +313,8 @@ impl Finish<'_> {
         if stays_in_scope && !is_shown && self.skips(reader, &flow.scope) {
             return;
         }
-        let lowered = lowering::lower(&flow, &mut ReaderNames(reader, target), &weft_expr::NoSets);
+        let names = &mut ReaderNames(reader, target, &mut self.recent);
+        let lowered = lowering::lower(&flow, names, &weft_expr::NoSets);
         let lowered = match lowered {
             Ok(lowered) => lowered,
             Err(error) => return self.report(reader, error.to_string()),
@@ -369,7 +381,11 @@ impl Finish<'_> {
 
     /// Returns whether a scope is one node of another controller, and notes that.
     fn skips(&mut self, reader: &mut Reader<'_>, scope: &Scope) -> bool {
-        let is_remote = matches!(scope, Scope::At(node) if reader.is(cell::IsRemote(node.clone())));
+        let Scope::At(node) = scope else { return false };
+        let recent = &mut self.recent.is_remote;
+        recent.take_if(|(known, _)| known != node);
+        let read = || (node.clone(), reader.is(cell::IsRemote(node.clone())));
+        let is_remote = recent.get_or_insert_with(read).1;
         self.has_remote_flows |= is_remote;
         is_remote
     }
@@ -379,7 +395,8 @@ impl Finish<'_> {
             return;
         }
         encryption::divert(&mut flow.actions, || reader.is(cell::SendsEncrypted));
-        if let Err(error) = self.builder.flow(scope, flow) {
+        let packer = &mut reader.program_mut().packer;
+        if let Err(error) = self.builder.flow(packer, scope, flow) {
             self.report(reader, error.to_string());
         }
     }
@@ -589,11 +606,14 @@ pub(crate) fn from_port(
 }
 
 /// Resolves names through the reader, which records each as read.
-struct ReaderNames<'a, 'b>(&'a mut Reader<'b>, &'a Target);
+struct ReaderNames<'a, 'b>(&'a mut Reader<'b>, &'a Target, &'a mut Recent);
 
 impl Names for ReaderNames<'_, '_> {
     fn datapath(&mut self, datapath: DatapathRef) -> Option<DatapathKey> {
-        datapath_key(self.0, datapath.uuid)
+        let recent = &mut self.2.datapath;
+        recent.take_if(|(known, _)| *known != datapath.uuid);
+        let read = || (datapath.uuid, datapath_key(self.0, datapath.uuid));
+        recent.get_or_insert_with(read).1
     }
 
     fn port(&mut self, datapath: &Datapath, name: &str) -> Option<PortKey> {
@@ -608,12 +628,18 @@ impl Names for ReaderNames<'_, '_> {
         let Datapath::One(datapath) = datapath else {
             return None;
         };
-        let name = Arc::from(name);
-        let port = match datapath.kind {
-            DatapathKind::Switch => self.0.first(cell::SwitchPortsNamed(name)),
-            DatapathKind::Router => self.0.first(cell::RouterPortsNamed(name)),
-        }?;
-        port_key(self.0, datapath.uuid, port)
+        let recent = &mut self.2.port;
+        recent.take_if(|known| (known.0, &*known.1) != (*datapath, name));
+        let read = || {
+            let name = Arc::from(name);
+            let port = match datapath.kind {
+                DatapathKind::Switch => self.0.first(cell::SwitchPortsNamed(Arc::clone(&name))),
+                DatapathKind::Router => self.0.first(cell::RouterPortsNamed(Arc::clone(&name))),
+            };
+            let key = port.and_then(|it| port_key(self.0, datapath.uuid, it));
+            (*datapath, name, key)
+        };
+        recent.get_or_insert_with(read).2
     }
 
     fn delivery(&mut self, _datapath: &str, port: &str) -> Option<(DatapathKey, PortKey)> {

@@ -16,21 +16,33 @@ use crate::engine::{Members, Tally};
 use crate::network::node::NodeName;
 use crate::output::compilation::CompiledFlow;
 use crate::output::compilation::unit::{
-    CompiledUnit, Entries, Part, PlacedUnit, Resolved, SharedPart, Unit,
+    CompiledUnit, ConjunctiveFlow, Entries, Part, Resolved, SharedPart, Unit,
 };
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::renumber;
 
-/// Assigns the entries of each scope of a unit to a layer or to a list of nodes.
-pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<PlacedUnit> {
-    let compiled = reader.read(cell::CompiledUnit(unit)).cloned()?;
+/// Demands the placement of a unit, or notes that it needs none.
+pub(super) fn request(reader: &mut Reader<'_>, unit: Unit, compiled: &mut CompiledUnit) {
     let is_at_known = |(scope, _): &(Scope, _)| match scope {
         Scope::At(node) => reader.read(cell::Node(node.clone())).is_some(),
         Scope::Everywhere | Scope::On { .. } => false,
     };
-    if compiled.conjunctive.is_empty() && compiled.parts.iter().all(is_at_known) {
-        return Some(PlacedUnit::AsCompiled(compiled));
+    // The scopes first, so that a unit for many nodes does not depend on any of them.
+    let is_narrow = (compiled.parts.iter()).all(|(scope, _)| matches!(scope, Scope::At(_)));
+    if is_narrow && conjunctive(compiled).is_empty() && compiled.parts.iter().all(is_at_known) {
+        compiled.to_place = None;
+    } else {
+        reader.demand(cell::PlacedUnit(unit));
     }
+}
+
+fn conjunctive(unit: &CompiledUnit) -> &[ConjunctiveFlow] {
+    unit.to_place.as_ref().map_or(&[], |it| &it.conjunctive)
+}
+
+/// Assigns the entries of each scope of a unit to a layer or to a list of nodes.
+pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Resolved>> {
+    let compiled = reader.read(cell::CompiledUnit(unit)).cloned()?;
     let number = |identity| reader.read(cell::ConjunctionNumber(identity)).copied();
     let entries = numbered(&compiled, number);
     let (mut parts, mut shared) = (Vec::with_capacity(entries.len()), Vec::new());
@@ -45,7 +57,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<PlacedUnit> {
         }
     }
     let (parts, shared) = (parts.into(), shared.into());
-    Some(PlacedUnit::Resolved(Arc::new(Resolved { parts, shared })))
+    Some(Arc::new(Resolved { parts, shared }))
 }
 
 /// Returns the nodes of a set, sorted.
@@ -123,7 +135,7 @@ fn name_of_domain(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
 /// provisional ID, which differs from the assigned one after a collision.
 fn numbered(unit: &CompiledUnit, mut number: impl FnMut(Uuid) -> Option<u32>) -> Vec<Arc<Entries>> {
     let mut parts = Vec::from_iter(unit.parts.iter().map(|(_, entries)| Arc::clone(entries)));
-    for it in &unit.conjunctive {
+    for it in conjunctive(unit) {
         let from = it.conjunction.number;
         let Some(to) = number(it.conjunction.identity).filter(|to| *to != from) else {
             continue;
@@ -242,6 +254,7 @@ const UNSHARED_MAX: usize = 16;
 mod tests {
     use std::collections::BTreeMap;
 
+    use openflow_rs::internal::Packer;
     use openflow_rs::{Action, Field, Flow, Match};
 
     use super::*;
@@ -281,14 +294,14 @@ mod tests {
             identity: identities[1],
             number,
         };
-        let mut builder = UnitBuilder::new(None);
+        let (mut builder, mut packer) = (UnitBuilder::new(None, 0), Packer::default());
         for (flow, is_conjunctive) in [
             (flow(Field::InPort, 1, part(1)), true),
             (flow(Field::InPort, 2, Vec::new()), false),
             (flow(Field::ConjId, number, Vec::new()), true),
         ] {
             let before = builder.flow_count();
-            builder.flow(&Scope::Everywhere, flow).unwrap();
+            builder.flow(&mut packer, &Scope::Everywhere, flow).unwrap();
             if is_conjunctive {
                 builder.mark_conjunctive(before, conjunction);
             }

@@ -4,14 +4,16 @@
 //! Invariant: a flow or group that the unit's previous version had keeps its address in memory, and
 //! so do equal flows within the unit. Later steps compare addresses.
 
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
-use openflow_rs::internal::FlowBatch;
+use hashbrown::HashTable;
+use openflow_rs::internal::Packer;
 use openflow_rs::{EncodeError, Flow};
-use rustc_hash::FxHashMap;
+use rustc_hash::FxBuildHasher;
 
-use super::unit::{CompiledUnit, ConjunctiveFlow, Entries};
-use super::{CompiledFlow, CompiledGroup, Traits};
+use super::unit::{CompiledUnit, ConjunctiveFlow, Entries, ToPlace};
+use super::{CompiledFlow, CompiledGroup};
 use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::Conjunction;
@@ -20,27 +22,39 @@ use crate::output::lowering::Conjunction;
 pub(crate) struct UnitBuilder<'a> {
     /// The parts of the unit's previous version.
     old: &'a [(Scope, Arc<Entries>)],
-    batch: FlowBatch,
-    /// For each flow of the batch, its traits, its part and its position there.
-    flows: Vec<(Traits, usize, usize)>,
+    /// The flows of both versions, each with the hash of its message.
+    distinct: HashTable<(u64, Arc<CompiledFlow>)>,
+    /// Number of flows that the previous version lacks.
+    new: usize,
+    /// For each flow, its part and its position there.
+    flows: Vec<(usize, usize)>,
     parts: Vec<Part>,
     conjunctive: Vec<ConjunctiveFlow>,
 }
 
 struct Part {
     scope: Scope,
-    /// Positions in the batch.
-    flows: Vec<usize>,
+    flows: Vec<Arc<CompiledFlow>>,
     groups: Vec<Arc<CompiledGroup>>,
     directives: Vec<Arc<Directive>>,
 }
 
 impl<'a> UnitBuilder<'a> {
-    pub(crate) fn new(old: Option<&'a CompiledUnit>) -> UnitBuilder<'a> {
+    /// `expected` is about the number of flows that will be added.
+    pub(crate) fn new(old: Option<&'a CompiledUnit>, expected: usize) -> UnitBuilder<'a> {
+        let old = old.map_or(&[][..], |it| &it.parts);
+        let mut distinct = HashTable::with_capacity(expected);
+        for flow in old.iter().flat_map(|(_, entries)| &entries.flows) {
+            let hash = FxBuildHasher.hash_one(&flow.packed);
+            let is_it = |(_, known): &(u64, _)| known == flow;
+            let entry = distinct.entry(hash, is_it, |it| it.0);
+            entry.or_insert_with(|| (hash, Arc::clone(flow)));
+        }
         UnitBuilder {
-            old: old.map_or(&[], |it| &it.parts),
-            batch: FlowBatch::default(),
-            flows: Vec::new(),
+            old,
+            distinct,
+            new: 0,
+            flows: Vec::with_capacity(expected),
             parts: Vec::new(),
             conjunctive: Vec::new(),
         }
@@ -55,19 +69,30 @@ impl<'a> UnitBuilder<'a> {
     ///
     /// # Errors
     /// Those of [`Flow::add`].
-    pub(crate) fn flow(&mut self, scope: &Scope, flow: Flow) -> Result<(), EncodeError> {
-        let traits = Traits::of(&flow);
-        self.batch.push(flow)?;
+    pub(crate) fn flow(
+        &mut self,
+        packer: &mut Packer,
+        scope: &Scope,
+        flow: Flow,
+    ) -> Result<(), EncodeError> {
+        let flow = CompiledFlow::packed_by(packer, flow)?;
+        let hash = FxBuildHasher.hash_one(&flow.packed);
+        let entry = self.distinct.entry(hash, |it| *it.1 == flow, |it| it.0);
+        let stored = entry.or_insert_with(|| {
+            self.new += 1;
+            (hash, Arc::new(flow))
+        });
+        let flow = Arc::clone(&stored.get().1);
         let part = self.part_of(scope);
         let flows = &mut self.parts[part].flows;
-        flows.push(self.flows.len());
-        self.flows.push((traits, part, flows.len() - 1));
+        self.flows.push((part, flows.len()));
+        flows.push(flow);
         Ok(())
     }
 
     /// Notes that all flows but the first `skipped` belong to a conjunctive match.
     pub(crate) fn mark_conjunctive(&mut self, skipped: usize, conjunction: Conjunction) {
-        for &(_, part, position) in &self.flows[skipped..] {
+        for &(part, position) in &self.flows[skipped..] {
             self.conjunctive.push(ConjunctiveFlow {
                 part,
                 position,
@@ -91,37 +116,21 @@ impl<'a> UnitBuilder<'a> {
 
     /// Returns the unit without logical flows and their keys, and the number of its new flows.
     pub(crate) fn finish(self) -> (CompiledUnit, usize) {
-        let old = || self.old.iter().flat_map(|(_, entries)| &entries.flows);
-        let mut stored = Vec::from_iter(old().cloned());
-        let mut places = FxHashMap::from_iter(old().map(|it| &it.add()[..]).zip(0..));
-        places.reserve(self.flows.len());
-        let mut new = Vec::new();
-        let place_of = |(position, message)| {
-            *places.entry(message).or_insert_with(|| {
-                new.push(position);
-                stored.len() + new.len() - 1
-            })
-        };
-        let places = Vec::from_iter(self.batch.messages().enumerate().map(place_of));
-        for (encoded, position) in self.batch.store(&new).into_iter().zip(&new) {
-            let (traits, ..) = self.flows[*position];
-            stored.push(Arc::new(CompiledFlow { encoded, traits }));
-        }
-        let flow = |position: &usize| Arc::clone(&stored[places[*position]]);
         let parts = self.parts.iter().map(|part| {
             let entries = Entries {
-                flows: part.flows.iter().map(flow).collect(),
+                flows: part.flows.as_slice().into(),
                 groups: part.groups.as_slice().into(),
                 directives: part.directives.as_slice().into(),
             };
             (part.scope.clone(), Arc::new(entries))
         });
+        let conjunctive = self.conjunctive.as_slice().into();
         let unit = CompiledUnit {
             parts: parts.collect(),
-            conjunctive: self.conjunctive.as_slice().into(),
+            to_place: Some(ToPlace { conjunctive }),
             ..CompiledUnit::default()
         };
-        (unit, new.len())
+        (unit, self.new)
     }
 
     /// Returns the position of the part for a scope, which is added if it is new.

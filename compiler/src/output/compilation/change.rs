@@ -46,6 +46,8 @@ pub struct NodeUpdate {
 #[derive(Debug)]
 pub(crate) struct NodeChange {
     pub(super) flows: Versions<EncodedKey, CompiledFlow>,
+    /// Takes the place of `flows` in the first compilation of a node.
+    pub(super) first_flows: Vec<FlowChange>,
     pub(super) groups: Versions<u32, CompiledGroup>,
     pub(super) meters: Vec<MeterChange>,
     pub(super) directives: DirectiveChanges,
@@ -57,8 +59,12 @@ impl NodeChange {
     /// Returns the update for the node's session. `None` if nothing has changed.
     pub(crate) fn update(self) -> Option<NodeUpdate> {
         let [before, after] = self.layers;
+        let mut delta = delta(changed(self.flows), changed(self.groups), self.meters);
+        if !self.first_flows.is_empty() {
+            delta.flows = self.first_flows;
+        }
         let update = NodeUpdate {
-            delta: delta(changed(self.flows), changed(self.groups), self.meters),
+            delta,
             keeps_shared_flows: before.groups != after.groups && before.flows == after.flows,
             layers: (!Arc::ptr_eq(&before, &after)).then_some(after),
             directives: self.directives,
@@ -69,6 +75,11 @@ impl NodeChange {
 
     /// Returns the changes of all flows, groups and meters. Lists those of layers for this node.
     pub(crate) fn expanded(mut self) -> NodeDelta {
+        for change in self.first_flows {
+            if let FlowChange::Put(flow) = change {
+                self.flows.insert(flow.key().clone(), [None, Some(flow)]);
+            }
+        }
         let [before, after] = &self.layers;
         add_layers(&mut self.flows, &before.flows, &after.flows);
         add_layers(&mut self.groups, &before.groups, &after.groups);
@@ -85,11 +96,8 @@ fn delta(
 ) -> NodeDelta {
     let flows = flows.map(|(key, new)| new.map_or(FlowChange::Remove(key), FlowChange::Put));
     let groups = groups.map(|(id, new)| new.map_or(GroupChange::Remove(id), GroupChange::Put));
-    let mut flows = Vec::from_iter(flows);
-    // After a start, the deltas of all nodes exist at once.
-    flows.shrink_to_fit();
     NodeDelta {
-        flows,
+        flows: flows.collect(),
         groups: groups.collect(),
         meters,
     }
@@ -113,7 +121,7 @@ fn changed<V: Encoded>(
     versions: Versions<V::Key, V>,
 ) -> impl Iterator<Item = (V::Key, Option<Arc<V>>)> {
     versions.into_iter().filter_map(|(key, [old, new])| {
-        let differs = old.as_deref().map(V::add) != new.as_deref().map(V::add);
+        let differs = old.as_deref().map(V::message) != new.as_deref().map(V::message);
         differs.then_some((key, new))
     })
 }

@@ -93,7 +93,7 @@ impl Digests {
 
 impl Digested for CompiledFlow {
     fn digest(&self) -> (u8, Digest) {
-        (self.key().table(), Digest::of(self.add(), 0))
+        (self.key().table(), self.packed.read(|it| Digest::of(it, 0)))
     }
 }
 

@@ -69,6 +69,6 @@ pub(super) fn counts(flow: &CompiledFlow) -> bool {
 
 fn hash(flows: &[Arc<CompiledFlow>]) -> u64 {
     let counted = flows.iter().filter(|flow| counts(flow));
-    let hashes = counted.map(|flow| FxBuildHasher.hash_one(flow.add()));
+    let hashes = counted.map(|flow| FxBuildHasher.hash_one(&flow.packed));
     hashes.fold(0, u64::wrapping_add)
 }

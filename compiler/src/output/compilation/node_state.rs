@@ -185,26 +185,22 @@ impl NodeState {
     /// Returns the changes since the last call.
     pub(super) fn take_change(&mut self, node: &NodeName, layers: &Layers) -> NodeChange {
         let before = Arc::clone(&self.layers);
-        if !std::mem::replace(&mut self.is_compiled, true) {
-            self.touched_flows.reserve(self.flows.len());
-            let keys = self.flows.iter().map(|slot| slot.key().clone());
-            self.touched_flows.extend(keys.map(|key| (key, Vec::new())));
-        }
         self.update_generation();
         self.follow(node, layers);
         self.all_groups.take();
-        let touched = std::mem::take(&mut self.touched_flows);
-        let mut meters = self.count_meters(&touched, layers);
+        let mut meters = self.count_meters(layers);
         let directives = self.take_directives(&mut meters);
         let mut flows = Versions::default();
-        flows.reserve(touched.len());
-        for (key, old) in touched {
+        flows.reserve(self.touched_flows.len());
+        for (key, old) in std::mem::take(&mut self.touched_flows) {
             self.compare(&key, old, &mut flows);
         }
+        let first_flows = self.end_first_compilation();
         let groups = std::mem::take(&mut self.touched_groups).into_iter();
         let groups = groups.map(|(id, old)| (id, [old, self.groups.get(&id).cloned()]));
         NodeChange {
             flows,
+            first_flows,
             groups: groups.collect(),
             meters,
             directives,
@@ -212,11 +208,36 @@ impl NodeState {
         }
     }
 
+    /// Returns all own flows at the first call, and none later.
+    fn end_first_compilation(&mut self) -> Vec<FlowChange> {
+        if std::mem::replace(&mut self.is_compiled, true) {
+            return Vec::new();
+        }
+        let mut all = Vec::with_capacity(self.flows.len());
+        for slot in self.flows.iter() {
+            for flow in slot.effective() {
+                if flow.key() != slot.key() {
+                    self.divided.insert(flow.key().clone(), slot.key().clone());
+                }
+                all.push(FlowChange::Put(Arc::clone(flow)));
+            }
+        }
+        all
+    }
+
+    /// Returns the effective flows of each touched slot: before this compilation, and now.
+    fn touched(&self) -> impl Iterator<Item = [&[Arc<CompiledFlow>]; 2]> {
+        let all = (!self.is_compiled).then(|| self.flows.iter());
+        let all = all.into_iter().flatten().map(|it| [&[], it.effective()]);
+        let listed = self.touched_flows.iter();
+        all.chain(listed.map(|(key, old)| [old, self.flows.effective(key)]))
+    }
+
     /// Replaces the flows of the generation, if ACLs have changed.
     fn update_generation(&mut self) {
         let mut generation = self.generation;
-        for (key, old) in &self.touched_flows {
-            generation.replace(old, self.flows.effective(key));
+        for [old, new] in self.touched() {
+            generation.replace(old, new);
         }
         let before = std::mem::replace(&mut self.generation, generation);
         if before != generation {
@@ -232,16 +253,16 @@ impl NodeState {
         }
     }
 
-    /// Updates the meters after changes to these flows, and returns the meters that are new or no
-    /// longer used. Leaves out those of QoS.
-    fn count_meters(&mut self, touched: &TouchedFlows, layers: &Layers) -> Vec<MeterChange> {
+    /// Updates the meters after changes to flows, and returns the meters that are new or no longer
+    /// used. Leaves out those of QoS.
+    fn count_meters(&mut self, layers: &Layers) -> Vec<MeterChange> {
         let mut shifts: BTreeMap<u32, isize> = BTreeMap::new();
         let of_layers = self.layer_ids.iter().flat_map(|id| layers.meters(*id));
         let before = std::mem::replace(&mut self.layer_meters, of_layers.collect());
         shifts.extend(before.difference(&self.layer_meters).map(|it| (*it, -1)));
         shifts.extend(self.layer_meters.difference(&before).map(|it| (*it, 1)));
-        for (key, old) in touched {
-            for (flows, shift) in [(&old[..], -1), (self.flows.effective(key), 1)] {
+        for [old, new] in self.touched() {
+            for (flows, shift) in [(old, -1), (new, 1)] {
                 for meter in flows.iter().filter_map(|flow| flow.meter()) {
                     *shifts.entry(meter).or_default() += shift;
                 }

@@ -110,7 +110,7 @@ impl Unit {
 
 /// The hash under which the [index of traces](crate::trace::index) lists a logical flow's unit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct TraceKey(pub(crate) u64);
+pub(crate) struct TraceKey(pub(crate) u32);
 
 /// The flows and groups of a unit.
 #[derive(Default, PartialEq, Debug)]
@@ -121,6 +121,13 @@ pub(crate) struct CompiledUnit {
     pub(crate) trace_keys: Box<[TraceKey]>,
     /// One part for each scope. None is empty.
     pub(crate) parts: Box<[(Scope, Arc<Entries>)]>,
+    /// `None` if each scope is one known node, and no flow is conjunctive. Most units are such.
+    pub(crate) to_place: Option<ToPlace>,
+}
+
+/// What only the placement of a unit needs.
+#[derive(PartialEq, Debug)]
+pub(crate) struct ToPlace {
     pub(crate) conjunctive: Box<[ConjunctiveFlow]>,
 }
 
@@ -161,7 +168,7 @@ pub(crate) struct ConjunctiveFlow {
 /// A unit's flows by node.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum PlacedUnit {
-    /// Each scope is one known node, so there is nothing to resolve. Most units are such.
+    /// There was nothing to resolve.
     AsCompiled(Arc<CompiledUnit>),
     Resolved(Arc<Resolved>),
 }
@@ -176,6 +183,11 @@ pub(crate) struct Resolved {
 }
 
 impl PlacedUnit {
+    /// Returns a unit that needs no placement. `None` for others.
+    pub(crate) fn of(unit: &Arc<CompiledUnit>) -> Option<PlacedUnit> {
+        (unit.to_place.is_none()).then(|| PlacedUnit::AsCompiled(Arc::clone(unit)))
+    }
+
     /// Returns the sorted nodes and the entries of each part that is in no layer.
     pub(crate) fn parts(&self) -> impl Iterator<Item = (&[NodeName], &Arc<Entries>)> {
         let (compiled, resolved): (&[_], &[_]) = match self {

@@ -58,7 +58,7 @@ pub(crate) use terms::{family, listed_sets};
 pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
     let ports = reader.read(cell::SwitchRow(switch));
     for port in ports.map_or_else(Vec::new, |row| row.ports.clone()) {
-        reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
+        reader.demand(cell::CompiledUnit(Unit::PolicedPort(port)));
     }
 }
 
@@ -79,7 +79,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
     if owners.is_empty() || is_staged(&row) || is_dormant(reader, &row, &owners) {
         return None;
     }
-    reader.demand(cell::PlacedUnit(Unit::Acl(acl)));
+    reader.demand(cell::CompiledUnit(Unit::Acl(acl)));
     let is_after_lb = row.options.get("apply-after-lb");
     let side = match is_after_lb.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         _ if row.direction == "to-lport" => Side::Received,
@@ -257,7 +257,7 @@ fn register_with_ports(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<U
             }
             (None, Some(PortSet::Port(name))) => {
                 if let Some(port) = reader.first(cell::SwitchPortsNamed(Arc::clone(name))) {
-                    reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
+                    reader.demand(cell::CompiledUnit(Unit::PolicedPort(port)));
                 }
                 reader.put(cell::AclsAbout(PortSet::Port(Arc::clone(name))), acl);
                 switches.append(&mut own_switches);

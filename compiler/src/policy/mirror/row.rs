@@ -29,7 +29,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Mirror>> 
     };
     let (sink, rules) = read.map_err(report).ok()?;
     if let Sink::Port(port) = sink {
-        reader.demand(cell::PlacedUnit(Unit::MirrorSink(port)));
+        reader.demand(cell::CompiledUnit(Unit::MirrorSink(port)));
     }
     Some(Arc::new(Mirror {
         name: row.name.as_str().into(),

@@ -46,7 +46,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Session>>
         Duration::from_millis(ms.unsigned_abs()),
     );
     reader.demand(cell::Gateway(name.clone()));
-    reader.demand(cell::PlacedUnit(Unit::NextHop(uuid)));
+    reader.demand(cell::CompiledUnit(Unit::NextHop(uuid)));
     for node in &nodes {
         reader.put(cell::WatchedBy(node.clone()), name.clone());
         reader.demand(cell::Watches(node.clone()));

@@ -121,7 +121,7 @@ pub(crate) fn port(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<[Reroute]>
             egress,
         });
     }
-    reader.demand(cell::PlacedUnit(Unit::Rerouted(port)));
+    reader.demand(cell::CompiledUnit(Unit::Rerouted(port)));
     Some(all.into())
 }
 
@@ -304,7 +304,7 @@ fn egress(
         reader.put(cell::ReroutesVia(router, *hop), row.uuid);
     }
     reader.demand(cell::ReroutedGroup(group));
-    reader.demand(cell::PlacedUnit(Unit::Rerouting(router)));
+    reader.demand(cell::CompiledUnit(Unit::Rerouting(router)));
     Ok(Effect::Reroute(hops))
 }
 

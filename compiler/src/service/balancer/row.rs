@@ -113,7 +113,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
     };
     for router in &parsed.routers {
         let unit = Unit::RouterBalancer(*router, balancer);
-        reader.demand(cell::PlacedUnit(unit));
+        reader.demand(cell::CompiledUnit(unit));
     }
     for VirtualAddress { vip, endpoints } in &parsed.addresses {
         for set in parsed.sets.iter().chain(&parsed.routers) {

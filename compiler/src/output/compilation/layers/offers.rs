@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openflow_rs::EncodedKey;
+use openflow_rs::internal::PackedFlow;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::network::node::NodeName;
@@ -25,11 +26,12 @@ use crate::output::compilation::{CompiledFlow, CompiledGroup};
 /// A flow or a group.
 pub(crate) trait Encoded: PartialEq + Digested {
     type Key: Clone + Ord + Hash + Debug;
+    type Message: Ord;
 
     fn key(&self) -> &Self::Key;
 
     /// Returns the message that adds the entry.
-    fn add(&self) -> &Bytes;
+    fn message(&self) -> &Self::Message;
 }
 
 /// See the [module](self).
@@ -58,8 +60,8 @@ pub(crate) struct Offers<V: Encoded> {
 }
 
 impl<V: Encoded> Offer<V> {
-    fn rank(&self) -> (LayerId, &Unit, &Bytes, &Option<NodeName>) {
-        (self.layer, &self.unit, self.entry.add(), &self.except)
+    fn rank(&self) -> (LayerId, &Unit, &V::Message, &Option<NodeName>) {
+        (self.layer, &self.unit, self.entry.message(), &self.except)
     }
 }
 
@@ -193,24 +195,26 @@ impl<V: Encoded> Default for Offers<V> {
 
 impl Encoded for CompiledFlow {
     type Key = EncodedKey;
+    type Message = PackedFlow;
 
     fn key(&self) -> &EncodedKey {
         CompiledFlow::key(self)
     }
 
-    fn add(&self) -> &Bytes {
-        CompiledFlow::add(self)
+    fn message(&self) -> &PackedFlow {
+        &self.packed
     }
 }
 
 impl Encoded for CompiledGroup {
     type Key = u32;
+    type Message = Bytes;
 
     fn key(&self) -> &u32 {
         &self.id
     }
 
-    fn add(&self) -> &Bytes {
-        CompiledGroup::add(self)
+    fn message(&self) -> &Bytes {
+        self.add()
     }
 }

@@ -68,7 +68,8 @@ impl NodeState {
             .filter_map(|id| offers.dirty_keys(*id));
         let is_offered = |key: &&EncodedKey| offers.contains(key);
         // The shorter of two ways: through the changed keys, or through the node's own.
-        if !has_moved && in_layers.clone().map(|it| it.len()).sum::<usize>() <= self.flows.len() {
+        let is_shorter = in_layers.clone().map(|it| it.len()).sum::<usize>() <= self.flows.len();
+        if self.is_compiled && !has_moved && is_shorter {
             let own = self.touched_flows.keys().filter(is_offered);
             return own.chain(in_layers.flatten()).cloned().collect();
         }
@@ -100,7 +101,7 @@ impl NodeState {
                 let mut offers = offers.iter();
                 offers.find(|offer| offer.except.as_ref() != Some(node))
             });
-            if let Some(offer) = applying.min_by_key(|it| (&it.unit, it.entry.add())) {
+            if let Some(offer) = applying.min_by_key(|it| (&it.unit, &it.entry.packed)) {
                 let contributor = Contributor::borrowed(&offer.unit);
                 self.put(&contributor, &offer.entry);
                 let borrowed = (contributor, Arc::clone(&offer.entry));

@@ -13,9 +13,9 @@ use std::hash::BuildHasher as _;
 use std::slice;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
 use hashbrown::HashTable;
 use openflow_rs::EncodedKey;
+use openflow_rs::internal::PackedFlow;
 use rustc_hash::FxBuildHasher;
 
 use super::parts;
@@ -64,7 +64,7 @@ pub(super) struct Contributions {
     effective: OnceLock<Vec<Arc<CompiledFlow>>>,
 }
 
-type All = BTreeMap<(Contributor, Bytes), Arc<CompiledFlow>>;
+type All = BTreeMap<(Contributor, PackedFlow), Arc<CompiledFlow>>;
 
 impl Slots {
     pub(super) fn get(&self, key: &EncodedKey) -> Option<&Slot> {
@@ -91,7 +91,7 @@ impl Slots {
         match self.take(flow.key()) {
             None => self.insert(Slot::One(contributor, flow)),
             Some(mut all) => {
-                all.insert((contributor, flow.add().clone()), flow);
+                all.insert((contributor, flow.packed.clone()), flow);
                 self.insert_all(all);
             }
         }
@@ -100,7 +100,7 @@ impl Slots {
     /// Removes a contribution, if it exists.
     pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
         if let Some(mut all) = self.take(flow.key()) {
-            all.remove(&(contributor.clone(), flow.add().clone()));
+            all.remove(&(contributor.clone(), flow.packed.clone()));
             self.insert_all(all);
         }
     }
@@ -109,7 +109,7 @@ impl Slots {
         let entry = self.0.find_entry(hash_of(key), |slot| slot.key() == key);
         Some(match entry.ok()?.remove().0 {
             Slot::One(contributor, flow) => {
-                BTreeMap::from([((contributor, flow.add().clone()), flow)])
+                BTreeMap::from([((contributor, flow.packed.clone()), flow)])
             }
             Slot::Many(contributions) => contributions.all,
         })

@@ -19,12 +19,11 @@ use uuid::Uuid;
 use crate::cells::cell::{self, Reader};
 use crate::network::topology::localport::places;
 use crate::output::compilation::unit::Unit;
-use crate::policy::acl::model::{AddressSet, Recognition};
+use crate::policy::acl::model::{AddressSet, PortSet, Recognition};
 use crate::policy::identity;
 use crate::policy::identity::model::Identity;
 
-/// Adds the switch, the node and the identity of a port to each of its groups. If the port is on a
-/// node, this also requests its ACL flows.
+/// Adds the switch, the node and the identity of a port to each of its groups.
 pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
     let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
         return;
@@ -42,7 +41,6 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
         }
         for place in &places {
             reader.put(cell::NodesOfGroup(group), place.node.clone());
-            reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
         }
     }
 }
@@ -54,9 +52,14 @@ pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
 
 /// Adds the addresses of a port to the address sets of its groups, and requests the flows of these
 /// sets. Some ACLs recognize members by address and others by identity, so a set is filled once for
-/// each way that is in use.
+/// each way that is in use. If an ACL applies to a group, and the port is on a node, this also
+/// requests the port's ACL flows.
 pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
     for group in reader.members(cell::GroupsOfPort(port)) {
+        let has_acls = !reader.is_empty(cell::AclsAbout(PortSet::Group(group)));
+        if has_acls && !places(reader, port).is_empty() {
+            reader.demand(cell::CompiledUnit(Unit::PolicedPort(port)));
+        }
         for recognition in reader.members(cell::UsesOf(group)) {
             let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
                 return;
@@ -73,7 +76,7 @@ pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
                         reader.put(cell::SendersIn(set, part), sender);
                     }
                 }
-                reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
+                reader.demand(cell::CompiledUnit(Unit::AddressSet(set, part)));
             }
         }
     }
