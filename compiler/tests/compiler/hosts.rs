@@ -2,10 +2,11 @@
 //! every answer reaches the client.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use uuid::Uuid;
 use weft_compiler::host_probe::HostProbe;
-use weft_compiler::interpret::Connections;
+use weft_compiler::interpret::{Connections, interpret_among};
 use weft_compiler::{Compiler, Options};
 use weft_expr::{Field, Packet, Symbol};
 use weft_schema::service;
@@ -258,6 +259,48 @@ fn a_host_needs_the_same_few_flows_for_any_number_of_services() {
         balancer.vips.extend([vip]);
     }
     assert_eq!((one, count(&network).0), (10, 10));
+}
+
+#[test]
+fn one_flow_finds_the_mac_and_answers_for_the_ipv4_address_of_another_nodes_host() {
+    let options = |derived_ports| Options {
+        derived_ports,
+        ..Options::default()
+    };
+    let flows = [true, false].map(|is_derived| {
+        let (compiler, _) = hosts().compile_with(options(is_derived));
+        let flows = dump(&compiler, &node_name(1));
+        let texts = [
+            "arp_tpa=100.64.0.3",
+            "dl_dst=0a:58:64:40:00:03",
+            "reg7=0x64400003",
+        ];
+        texts.map(|text| flows.lines().filter(|it| it.contains(text)).count())
+    });
+    assert_eq!(flows, [[0, 0, 1], [1, 1, 0]]);
+}
+
+#[test]
+fn a_host_gets_an_arp_reply_for_another_host_and_none_for_an_unused_address() {
+    let (compiler, _) = hosts().compile_with(Options::default());
+    let view = compiler.view();
+    let (join, _) = view.find_port("h1").expect("a port");
+    let own = [0x0a, 0x58, 0x64, 0x40, 0, 2];
+    for (low, expected) in [(2, None), (3, Some(0x0a58_6440_0003)), (4, None)] {
+        let mut request = Packet::default();
+        request.set(Symbol::EthType, 0x0806_u16);
+        request.set(Symbol::EthSrc, own);
+        request.set(Symbol::EthDst, [0xff; 6]);
+        request.set(Symbol::ArpOp, 1_u16);
+        request.set(Symbol::ArpSha, own);
+        request.set(Symbol::ArpSpa, Ipv4Addr::new(100, 64, 0, 2));
+        request.set(Symbol::ArpTpa, Ipv4Addr::new(100, 64, 0, low));
+        let known = Connections::default();
+        let outcome = interpret_among(&view, &node_name(1), join, "h1", &request, known);
+        let mut packets = outcome.deliveries.iter().map(|it| &it.packet);
+        let reply = packets.find(|it| it.get(Symbol::ArpOp) == 2);
+        assert_eq!(reply.map(|it| it.get(Symbol::ArpSha)), expected, "{low}");
+    }
 }
 
 #[test]

@@ -70,10 +70,11 @@ pub(super) async fn hosts_pods_and_the_outside_reach_each_other_also_after_a_swi
                 let [at_a, at_b] = [address(&a, family)?, address(&b, family)?];
                 let [host1, host2] = [1, 2].map(|number| underlay(number, family));
                 let (beyond, gateway) = outside_of(family);
-                let join1 = hosts.join(1, family);
+                let [join1, join2] = [1, 2].map(|number| hosts.join(number, family));
                 for ((from, to), expected) in [
                     (way(n1.netns(), at_a), ("a", join1)),
                     (way(n1.netns(), at_b), ("b", join1)),
+                    (way(n1.netns(), join2), ("n2", join1)),
                     // Hosts reach each other over the underlay. Pods reach another host through
                     // their own, with its address.
                     (way(n1.netns(), host2), ("n2", host1)),

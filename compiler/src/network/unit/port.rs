@@ -19,7 +19,8 @@
 //! nodes and is switched, and if a route has the port as its next hop.
 //!
 //! If the port's MAC can be computed from its IP addresses, a few [`derived`] entries replace most
-//! of these flows.
+//! of these flows. On other nodes, one such entry also replaces the ARP reply and the look-up of a
+//! host's port, because every node has the ports of all hosts.
 //!
 //! Must not: add flows for a port that is on no node, except the ARP and ND replies.
 
@@ -41,7 +42,8 @@ use super::{full_frames, virtual_port};
 use crate::cells::cell::{self, ConnectedNetwork, Reader};
 use crate::guest::live_migration;
 use crate::network::model::{
-    Derived, Place, PlainRouter, PortKind, RouterPort, SubnetPlacement, SwitchPort,
+    Derived, Place, PlainRouter, PortKind, RouterPort, SubnetPlacement, SwitchPort, derived_mac,
+    encoded_address,
 };
 use crate::network::topology::derived_port;
 use crate::output::expression::destined_to;
@@ -240,6 +242,7 @@ impl PortUnit<'_, '_, '_> {
 
     /// Adds the flows by which switches and routers find one MAC of the port, and its IP addresses.
     fn mac(&mut self, mac: Mac, ips: &[IpAddr]) {
+        let of_host = self.entry_of_host(mac, ips);
         let mut subnets = Vec::new();
         let (mut is_in_none, mut is_wanted_everywhere) = (ips.is_empty(), false);
         for ip in ips {
@@ -256,7 +259,9 @@ impl PortUnit<'_, '_, '_> {
             let askers = self.asking(network.as_slice(), is_unrouted);
             match (&self.derived, ip) {
                 (None, _) => {
-                    responder::answer(self.draft, self.port, (mac, *ip), &askers, Some(&self.here));
+                    let has_entry = of_host.is_some() && derived_mac(*ip) == Some(mac);
+                    let askers = if has_entry { &self.here } else { &askers };
+                    responder::answer(self.draft, self.port, (mac, *ip), askers, Some(&self.here));
                 }
                 (Some(_), IpAddr::V4(_)) => {}
                 (Some(_), IpAddr::V6(ip)) => self.find_by_ipv6(*ip, &askers),
@@ -267,14 +272,17 @@ impl PortUnit<'_, '_, '_> {
             let is_next_hop = self.route(mac, *ip, network.is_some(), is_switched);
             is_wanted_everywhere |= is_next_hop || is_switched;
         }
-        let known = match self.routed {
+        let mut known = match self.routed {
             Some(_) if !is_wanted_everywhere => self.asking(&subnets, is_in_none),
             _ => self.domain(),
         };
-        if let Some(derived) = &self.derived {
+        if let Some(derived) = self.derived.as_ref().or(of_host.as_ref()) {
             let at = (&known, &self.place.node);
             derived::found(self.draft, self.datapath, &self.port.name, derived, at);
-            return;
+            if self.derived.is_some() {
+                return;
+            }
+            known = self.here.clone();
         }
         let actions = vec![Action::outport(self.port.name.clone()), Action::Output];
         let (matches, node) = (Symbol::EthDst.is(mac), &self.place.node);
@@ -296,6 +304,21 @@ impl PortUnit<'_, '_, '_> {
             },
             Target::OutputTo(node.clone()),
         );
+    }
+
+    /// Returns the entry by which other nodes find a MAC of a host's port, and the IPv4 address in
+    /// it. Such a port is not derived, because a host sends from any address.
+    fn entry_of_host(&self, mac: Mac, ips: &[IpAddr]) -> Option<Derived> {
+        let is_ordinary =
+            !self.is_bridged && !self.port.takes_unknown && self.place.target.is_none();
+        let has_entry = self.port.is_host && is_ordinary && self.reader.options().derived_ports;
+        let address = encoded_address(mac).filter(|_| has_entry)?;
+        Some(Derived {
+            key: address.to_bits(),
+            mac,
+            has_ipv4: ips.contains(&address.into()),
+            ipv6: Vec::new(),
+        })
     }
 
     /// Like [`PortUnit::mac`], on the target of a migration. The look-ups of derived ports lead to
