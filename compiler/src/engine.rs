@@ -393,8 +393,8 @@ impl<P: Program> Engine<P> {
         emitted.sort();
         emitted.dedup();
         let before = std::mem::take(&mut self.edges(id).emitted);
-        let (added, removed) = difference(&before, &emitted);
         self.edges(id).emitted = emitted.as_slice().into();
+        let (added, removed) = difference(&before, emitted);
         if value == old {
             self.cells.replace(id, old);
         } else {
@@ -627,12 +627,11 @@ impl<P: Program> Engine<P> {
 }
 
 /// Returns the items that are only in `new`, and those that are only in `old`. Both are sorted.
-fn difference<T: Clone + Ord>(old: &[T], new: &[T]) -> (Vec<T>, Vec<T>) {
-    let missing = |from: &[T], of: &[T]| {
-        let is_missing = |emission: &&T| of.binary_search(emission).is_err();
-        from.iter().filter(is_missing).cloned().collect()
-    };
-    (missing(new, old), missing(old, new))
+fn difference<T: Clone + Ord>(old: &[T], mut new: Vec<T>) -> (Vec<T>, Vec<T>) {
+    let removed = old.iter().filter(|it| new.binary_search(it).is_err());
+    let removed = removed.cloned().collect();
+    new.retain(|it| old.binary_search(it).is_err());
+    (new, removed)
 }
 
 /// Entries that each queue keeps room for between runs.

@@ -30,7 +30,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
@@ -224,6 +224,12 @@ impl Chassis {
     /// Returns the tables and columns to monitor.
     #[must_use]
     pub fn monitored() -> Vec<MonitorTable> {
+        // The monitors of all nodes share the names.
+        static TABLES: LazyLock<Vec<MonitorTable>> = LazyLock::new(Chassis::tables);
+        TABLES.clone()
+    }
+
+    fn tables() -> Vec<MonitorTable> {
         let columns =
             |table: &str, names: &[&str]| MonitorTable::new(table).columns(names.iter().copied());
         vec![

@@ -23,6 +23,9 @@ use crate::field::Field;
 pub(crate) use self::text::unknown_piece;
 pub(crate) use self::wire::{FieldHeader, decode_field, encode_field, encode_header};
 
+/// Most matches have no more fields, and then need one allocation.
+const USUAL_FIELDS: usize = 8;
+
 /// The match of a flow. An empty one matches every packet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Match {
@@ -155,6 +158,9 @@ impl Match {
         {
             Ok(at) => at,
             Err(at) => {
+                if self.fields.is_empty() {
+                    self.fields.reserve(USUAL_FIELDS);
+                }
                 self.fields.insert(
                     at,
                     MatchField {

@@ -244,9 +244,9 @@ impl CompiledMeter {
     pub(crate) fn new(meter: Meter) -> Option<CompiledMeter> {
         let message = |command| {
             let meter = meter.clone();
-            Message::MeterMod(MeterMod { command, meter })
-                .encode(0)
-                .ok()
+            let message = Message::MeterMod(MeterMod { command, meter }).encode(0);
+            // Copied, because the encoder's buffer has spare capacity.
+            Some(Bytes::copy_from_slice(&message.ok()?))
         };
         Some(CompiledMeter {
             add: message(MeterCommand::Add)?,

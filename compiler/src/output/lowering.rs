@@ -29,7 +29,7 @@ use weft_expr::{Action, Conjunct, NormalizeError, PortSymbol, Product, Sets, fac
 
 use crate::cells::key_table::first_choice;
 use crate::output::logical_flow::{Datapath, LogicalFlow, Names};
-use crate::pipeline::{DatapathKind, register};
+use crate::pipeline::{DatapathKey, DatapathKind, register};
 
 pub(crate) use action::lower as lower_actions;
 pub(crate) use action::{resubmit, set_by_stack};
@@ -122,19 +122,14 @@ pub(crate) fn lower(
 ) -> Result<Lowered, LowerError> {
     let form = factor_both(&flow.matches, &Action::prerequisites(&flow.actions), sets)?;
     let actions = action::lower(flow, names)?;
-    let base = match &flow.datapath {
-        Datapath::Every(_) => Match::new(),
-        Datapath::One(datapath) => {
-            let key = names
-                .datapath(*datapath)
-                .ok_or(LowerError::UnknownDatapath)?;
-            Match::new().exact(OfField::Metadata, u128::from(key.get()))
-        }
+    let datapath = match &flow.datapath {
+        Datapath::Every(_) => None,
+        Datapath::One(it) => Some(names.datapath(*it).ok_or(LowerError::UnknownDatapath)?),
     };
     let mut lowering = Lowering {
         flow,
         cookie: u64::from(flow.cookie().get()),
-        base,
+        datapath,
         lowered: Lowered::default(),
     };
     // The last user gets the actions without a copy.
@@ -153,7 +148,8 @@ pub(crate) fn lower(
 struct Lowering<'a> {
     flow: &'a LogicalFlow,
     cookie: u64,
-    base: Match,
+    /// `None` if the flow is for every datapath of a kind.
+    datapath: Option<DatapathKey>,
     lowered: Lowered,
 }
 
@@ -172,7 +168,10 @@ impl Lowering<'_> {
     /// Returns the match of a conjunct. `None` if it names a port that does not exist, because no
     /// packet can match that.
     fn matches(&self, conjunct: &Conjunct, names: &mut dyn Names) -> Option<Match> {
-        let mut matches = self.base.clone();
+        let mut matches = Match::new();
+        if let Some(key) = self.datapath {
+            matches = matches.exact(OfField::Metadata, key.get());
+        }
         for (symbol, name) in conjunct.ports() {
             let key = match name.is_empty() {
                 true => 0,

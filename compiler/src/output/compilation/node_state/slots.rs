@@ -8,14 +8,12 @@
 //! Must not: store a key, or take more than 16 bytes for a slot with one flow. There is one for
 //! nearly every flow of every node, and its flow contains the key.
 
-use std::collections::BTreeMap;
 use std::hash::BuildHasher as _;
 use std::slice;
 use std::sync::{Arc, OnceLock};
 
 use hashbrown::HashTable;
 use openflow_rs::EncodedKey;
-use openflow_rs::internal::PackedFlow;
 use rustc_hash::FxBuildHasher;
 
 use super::parts;
@@ -64,7 +62,8 @@ pub(super) struct Contributions {
     effective: OnceLock<Vec<Arc<CompiledFlow>>>,
 }
 
-type All = BTreeMap<(Contributor, PackedFlow), Arc<CompiledFlow>>;
+/// Not a tree, which has room for eleven. Nearly all have two.
+type All = Vec<(Contributor, Arc<CompiledFlow>)>;
 
 impl Slots {
     pub(super) fn get(&self, key: &EncodedKey) -> Option<&Slot> {
@@ -91,7 +90,10 @@ impl Slots {
         match self.take(flow.key()) {
             None => self.insert(Slot::One(contributor, flow)),
             Some(mut all) => {
-                all.insert((contributor, flow.packed.clone()), flow);
+                match search(&all, &contributor, &flow) {
+                    Ok(at) => all[at].1 = flow,
+                    Err(at) => all.insert(at, (contributor, flow)),
+                }
                 self.insert_all(all);
             }
         }
@@ -100,7 +102,9 @@ impl Slots {
     /// Removes a contribution, if it exists.
     pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
         if let Some(mut all) = self.take(flow.key()) {
-            all.remove(&(contributor.clone(), flow.packed.clone()));
+            if let Ok(at) = search(&all, contributor, flow) {
+                all.remove(at);
+            }
             self.insert_all(all);
         }
     }
@@ -108,9 +112,7 @@ impl Slots {
     fn take(&mut self, key: &EncodedKey) -> Option<All> {
         let entry = self.0.find_entry(hash_of(key), |slot| slot.key() == key);
         Some(match entry.ok()?.remove().0 {
-            Slot::One(contributor, flow) => {
-                BTreeMap::from([((contributor, flow.packed.clone()), flow)])
-            }
+            Slot::One(contributor, flow) => vec![(contributor, flow)],
             Slot::Many(contributions) => contributions.all,
         })
     }
@@ -119,7 +121,7 @@ impl Slots {
         if all.len() > 1 {
             let effective = OnceLock::new();
             self.insert(Slot::Many(Box::new(Contributions { all, effective })));
-        } else if let Some(((contributor, _), flow)) = all.pop_first() {
+        } else if let Some((contributor, flow)) = all.pop() {
             self.insert(Slot::One(contributor, flow));
         }
     }
@@ -135,7 +137,7 @@ impl Slot {
     pub(super) fn key(&self) -> &EncodedKey {
         match self {
             Slot::One(_, flow) => flow.key(),
-            Slot::Many(it) => it.all.values().next().expect("there are two or more").key(),
+            Slot::Many(it) => it.all[0].1.key(),
         }
     }
 
@@ -154,7 +156,7 @@ impl Slot {
             Slot::Many(contributions) => &contributions.all,
         };
         let mut ordinary = all.iter().filter(|(_, flow)| !flow.is_conjunctive());
-        let (contributor, _) = ordinary.next().or_else(|| all.iter().next())?.0;
+        let (contributor, _) = ordinary.next().or_else(|| all.first())?;
         Some(&contributor.0.unit)
     }
 }
@@ -162,16 +164,21 @@ impl Slot {
 impl Contributions {
     fn effective(&self) -> &[Arc<CompiledFlow>] {
         let find = || {
-            let mut ordinary = self.all.values().filter(|flow| !flow.is_conjunctive());
+            let all = || self.all.iter().map(|(_, flow)| flow);
+            let mut ordinary = all().filter(|flow| !flow.is_conjunctive());
             // The actions of an ordinary flow run even if no conjunctive match is complete, so it
             // comes first.
             match ordinary.next() {
                 Some(flow) => vec![Arc::clone(flow)],
-                None => parts::combined(self.all.values()),
+                None => parts::combined(all()),
             }
         };
         self.effective.get_or_init(find)
     }
+}
+
+fn search(all: &All, contributor: &Contributor, flow: &CompiledFlow) -> Result<usize, usize> {
+    all.binary_search_by(|it| (&it.0, &it.1.packed).cmp(&(contributor, &flow.packed)))
 }
 
 fn hash_of(key: &EncodedKey) -> u64 {
