@@ -45,7 +45,7 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
         ("northd", [2_560, 152]),
         ("rows", [980, 52]),
         ("observer", [700, 11]),
-        ("compiler", [8_700, 375]),
+        ("compiler", [8_700, 348]),
         ("ledgers", [600, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
