@@ -7,7 +7,7 @@ use weft_compiler::{Compilation, Compiler, Options};
 use weft_expr::{Mac, Packet, Symbol};
 use weft_schema::nb::LogicalRouterPort;
 
-use crate::network::{Network, node_name};
+use crate::network::{Network, dump, node_name};
 use crate::policies::follow;
 
 /// Gives a router port host routes, with the usual IPv4 gateway and this IPv6 one.
@@ -159,6 +159,21 @@ fn a_host_route_within_the_subnet_of_another_switch_takes_precedence() {
     let from = ipv4(1, 1).into();
     check(&network, ipv4(0, 2).into(), 64, ("ns0_2", from, 63));
     check(&network, ipv4(8, 2).into(), 64, ("other", from, 63));
+}
+
+#[test]
+fn a_port_keeps_its_own_flows_when_other_nodes_no_longer_need_any() {
+    let plain = cluster(3, 3);
+    let mut general = plain.clone();
+    let router = *general.routers.keys().next().expect("a router");
+    let lan = general.switch("lan");
+    general.join(router, lan, "0a:57:00:00:01:00", ["10.128.2.254/24"]);
+    let flows = |compiler: &Compiler| dump(compiler, &node_name(1));
+    let mut compiler = general.compile();
+    assert!(flows(&compiler).contains("nw_dst=10.128.3.1 "));
+    follow(&mut compiler, &general, &plain);
+    assert!(!flows(&compiler).contains("nw_dst=10.128.3.1 "));
+    assert_eq!(flows(&compiler), flows(&plain.compile()));
 }
 
 /// Adds the first pod of `ns1` on the last node, and removes it again.

@@ -139,7 +139,7 @@ impl Packer {
     pub fn pack(&mut self, flow: Flow) -> Result<PackedFlow, EncodeError> {
         encode_into(&mut self.message, flow)?;
         let message = &self.message[..];
-        if message.len() > LENGTH_MAX {
+        if message.len() > LENGTH_MAX || !message.len().is_multiple_of(8) {
             return Ok(PackedFlow::of(Template::of(message), message));
         }
         if self.templates.len() >= CLASSES_MAX {
@@ -237,7 +237,6 @@ impl Template {
 
     /// Returns the offsets at which a message of the same class differs, and that are no holes.
     fn missing_holes(&self, message: &[u8]) -> impl Iterator<Item = u16> {
-        // The length of a message is a multiple of 8.
         let words = self.message.as_chunks::<8>().0.iter();
         let words = words.zip(message.as_chunks::<8>().0).zip((0..).step_by(8));
         let differing = words.filter(|((own, other), _)| own != other);

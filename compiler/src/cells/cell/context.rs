@@ -276,7 +276,15 @@ impl Context {
     }
 
     fn place(&mut self, unit: &Unit, [old, new]: [Option<PlacedUnit>; 2]) {
-        if old.is_some() || new.is_some() {
+        // If a unit needs no placement any more, that ends right after its new version has begun.
+        // Applied in this order, the end would remove the flows that both versions have.
+        if let (Some(PlacedUnit::Resolved(_)), None) = (&old, &new)
+            && let Some(last) = self.replaced.last_mut()
+            && matches!(last.new, Some(PlacedUnit::AsCompiled(_)))
+            && last.unit == *unit
+        {
+            last.old = old;
+        } else if old.is_some() || new.is_some() {
             let unit = unit.clone();
             self.replaced.push(Replaced { unit, old, new });
         }

@@ -55,10 +55,7 @@ impl Nodes {
     /// Applies the last run of the engine. Passes each node that it may have changed to `take`.
     pub(crate) fn update(&mut self, engine: &mut Engine, take: impl FnMut(NodeName, NodeChange)) {
         let taken_over = self.add_and_remove(engine);
-        let mut replaced = std::mem::take(&mut engine.program_mut().replaced);
-        // A unit that no longer needs placement ends in one cell after it has begun in another.
-        let ended = Vec::from_iter(replaced.extract_if(.., |it| it.new.is_none()));
-        for Replaced { unit, old, new } in ended.into_iter().chain(replaced) {
+        for Replaced { unit, old, new } in std::mem::take(&mut engine.program_mut().replaced) {
             let (old, new) = (old.as_ref(), new.as_ref());
             self.layers.replace(&unit, shared(old), shared(new));
             apply::replace(unit, old, new, &mut self.states);
