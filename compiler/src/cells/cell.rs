@@ -8,7 +8,7 @@
 //! number    Name(fields) -> value;             assigned to a row that requests one, see `Context`
 //! relation  Name(fields) -> member;            a set that other cells put members into
 //! computed  Name(fields) -> value = function;  computed by this function
-//! sparse    like `relation`                    empty for most keys, which then take no cell
+//! sparse    like `relation`                    takes no cell for a key that was never filled
 //! demanded  like `computed`                    ends with its last demand, even if it is read
 //! ```
 //!
