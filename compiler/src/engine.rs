@@ -634,6 +634,8 @@ fn difference<T: Clone + Ord>(old: &[T], mut new: Vec<T>) -> (Vec<T>, Vec<T>) {
     (new, removed)
 }
 
+/// The numbers of cells are lower. Higher ones stand for [`Absent`] cells.
+const CELLS_MAX: CellId = 1 << 31;
 /// Entries that each queue keeps room for between runs.
 const SPARE: usize = 256;
 

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use super::CellId;
 use super::index::KeyHash;
+use super::{CELLS_MAX, CellId};
 
 /// Each read with its reader.
 #[derive(Debug, Default)]
@@ -23,10 +23,10 @@ impl Absent {
 
     /// Ends a read. Returns false if it is that of a cell.
     pub(super) fn remove(&mut self, read: CellId, reader: CellId) -> bool {
-        if read >= FIRST {
+        if read >= CELLS_MAX {
             self.0.remove(&(read, reader));
         }
-        read >= FIRST
+        read >= CELLS_MAX
     }
 
     /// Returns the cells that may have read a key.
@@ -43,8 +43,5 @@ impl Absent {
 }
 
 fn number(hash: KeyHash) -> CellId {
-    FIRST | hash.0
+    CELLS_MAX | hash.0
 }
-
-/// The numbers of cells are lower.
-pub(super) const FIRST: CellId = 1 << 31;

@@ -10,7 +10,7 @@ use std::fmt;
 
 use super::cell_set::CellSet;
 use super::column::{Column, Typed};
-use super::{CellId, Emitted, Kind, Members, Program, Reads, Tally, Upkeep, absent};
+use super::{CELLS_MAX, CellId, Emitted, Kind, Members, Program, Reads, Tally, Upkeep};
 
 /// See the [module](self).
 pub(super) struct Cells<P: Program> {
@@ -78,7 +78,7 @@ impl<P: Program> Cells<P> {
             });
             vacancies.block = Some(number);
             let id = CellId::try_from(number * BLOCK + self.blocks[number].grow());
-            (id.ok().filter(|it| *it < absent::FIRST)).expect("fewer than 2^31 cells fit in memory")
+            (id.ok().filter(|it| *it < CELLS_MAX)).expect("fewer than 2^31 cells fit in memory")
         });
         let (block, at) = self.place_mut(id);
         block.heads[at] = Head::default();
