@@ -129,10 +129,10 @@ async fn check(seed: u64) -> Result<()> {
     let Some(mut output) = failure_of(seed, &all, scaled(HISTORY_TIME)).await? else {
         return Ok(());
     };
-    // A shorter history may fail for another reason, and shrinking takes minutes.
-    let lines = Vec::from_iter(output.lines());
-    let first = lines[lines.len().saturating_sub(FIRST_LINES)..].join("\n");
-    eprintln!("the whole history has failed; shrinking it. Its last lines:\n{first}");
+    // A shorter history may fail for another reason.
+    tell("the whole history has failed; its last lines:");
+    let skipped = output.lines().count().saturating_sub(FIRST_LINES);
+    output.lines().skip(skipped).for_each(tell);
     let (promise, end) = (promises::broken_in(&output), Instant::now() + SHRINK_TIME);
     let played = &all[..play::steps_in(&output).unwrap_or(all.len())];
     let kept = shrink::shrink(played, async |steps| {
