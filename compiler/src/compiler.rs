@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openflow_rs::EncodedKey;
+use openflow_rs::internal::PackedFlow;
 use uuid::Uuid;
 use weft_schema::internal::encryption::Step;
 use weft_schema::internal::settings::Blocked;
@@ -26,7 +27,7 @@ use crate::network::topology;
 use crate::output::compilation::change::{NodeChange, NodeUpdate};
 use crate::output::compilation::nodes::Nodes;
 use crate::output::compilation::unit::Unit;
-use crate::output::compilation::{Compilation, NodeState, Statistics};
+use crate::output::compilation::{Compilation, CompiledFlow, NodeState, Statistics};
 use crate::policy::reuse::Reuse;
 use crate::update::Update;
 
@@ -271,6 +272,12 @@ pub fn compile_updates(compiler: &mut Compiler) -> (Compilation, BTreeMap<NodeNa
 #[must_use]
 pub fn whole_update(state: &NodeState) -> NodeUpdate {
     state.whole()
+}
+
+/// Returns the message that adds a flow. Unlike [`CompiledFlow::add`], this takes no memory.
+#[must_use]
+pub fn packed(flow: &CompiledFlow) -> &PackedFlow {
+    &flow.packed
 }
 
 /// Returns whether a meter is one of QoS.

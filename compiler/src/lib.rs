@@ -66,7 +66,7 @@ pub use trace::view::View;
 pub mod internal {
     pub use crate::cells::cell::{Assignments, HolderChanges};
     pub use crate::compiler::{
-        apply_update, bandwidth_meter, compile_updates, host_blocks, is_bandwidth_meter,
+        apply_update, bandwidth_meter, compile_updates, host_blocks, is_bandwidth_meter, packed,
         take_assignments, take_holder_changes, whole_update,
     };
     pub use crate::edge::gateway_port::takeover::Takeover;
@@ -87,7 +87,6 @@ pub mod internal {
     pub use crate::output::compilation::layer::{
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
     };
-    pub use crate::output::compilation::packed;
     pub use crate::output::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::output::directive::{Directive, DirectiveKey};
     pub use crate::output::logical_flow::LogicalFlow;

@@ -37,7 +37,7 @@ pub use node_state::NodeState;
 /// An encoded flow. It contains little else, because there are very many.
 #[derive(Debug)]
 pub struct CompiledFlow {
-    packed: PackedFlow,
+    pub(crate) packed: PackedFlow,
     traits: Traits,
     /// Empty unless a user of the public API has called [`CompiledFlow::add`].
     message: OnceLock<Box<Bytes>>,
@@ -50,12 +50,6 @@ impl PartialEq for CompiledFlow {
 }
 
 impl Eq for CompiledFlow {}
-
-/// Returns the message that adds a flow. Unlike [`CompiledFlow::add`], this takes no memory.
-#[must_use]
-pub fn packed(flow: &CompiledFlow) -> &PackedFlow {
-    &flow.packed
-}
 
 /// Facts about a flow's actions that are needed without decoding it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
