@@ -1,6 +1,6 @@
 //! Whether the controller's limit of memory suffices for the cluster.
 //!
-//! The estimate follows from the measurements in `docs/performance`, where each pod brings its
+//! The estimate leaves room above the measurements in `docs/performance`, where each pod brings its
 //! share of Services and policies. It is for a replica that owns all nodes, as one does after the
 //! others have died.
 
