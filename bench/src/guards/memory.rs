@@ -85,7 +85,7 @@ fn costs(namespaces: usize) -> Costs {
     });
     let flows = ledgers.iter().map(|it| it.counts().installed);
     assert!(
-        flows.min() > Some(5 * namespaces),
+        flows.min() > Some(7 * namespaces),
         "every pod has its flows"
     );
     costs.count("compiler", || drop(updates));
