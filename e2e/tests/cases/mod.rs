@@ -341,6 +341,7 @@ cases! {
     switches::each_node_has_its_own_server_on_a_localport,
     switches::a_virtual_address_follows_its_parents_also_without_a_controller,
     switches::a_vrrp_router_may_name_its_virtual_mac_in_frames_from_its_own,
+    switches::a_flooded_request_to_a_member_of_a_balancer_keeps_its_source.datapath(),
     switches::dns_records_are_answered_and_other_names_need_no_controller,
     switches::a_switch_answers_as_a_proxy_and_carries_vlan_tags,
     live_migration::a_machine_migrates_with_its_connections_and_without_the_controller,

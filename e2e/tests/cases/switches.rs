@@ -24,6 +24,7 @@ use super::model::{joined, pod, quoted, without};
 use super::packet::{ARP, BROADCAST, IPV4, arp, contains, ethernet, udp};
 use super::programs::{Database, Reach, Setting};
 use super::southbound;
+use super::witness::{Over, Witness, is_seen};
 
 const A: &str = "0a:58:0a:55:00:0b 10.85.0.11";
 const B: &str = "fa:16:3e:00:00:0c 10.85.0.12";
@@ -333,6 +334,38 @@ async fn reaches(from: &Pod, address: &str, name: &str) -> Result<()> {
         let found = ask(from, target, Transport::Tcp).await;
         ensure!(found.as_deref() == Some(name), "{found:?} at {target}");
         Ok(())
+    })
+    .await
+}
+
+/// A frame for an unknown MAC is flooded, also towards its sender. That copy looks like a hairpin
+/// through a router, and gets another source. Both machines ask, so that it is once the first copy.
+pub(super) async fn a_flooded_request_to_a_member_of_a_balancer_keeps_its_source() -> Result<()> {
+    lab::run(1, "", async |lab| {
+        let balancer = "lb-add web 10.85.0.80:80 10.85.0.31:80,10.85.0.32:80\nls-lb-add lan web";
+        lab.nbctl(&format!("ls-add lan\n{balancer}")).await?;
+        let node = &lab.fabric.nodes()[0];
+        eventually(async || node.vsctl(&["br-exists", "br-int"]).await).await?;
+        let mut machines = Vec::new();
+        for (port, number) in [("one", 1), ("two", 2)] {
+            let [own, member] = [1, 3].map(|it| format!("10.85.0.{it}{number}"));
+            let listed = quoted(&format!("fa:16:3e:00:00:0{number} {own}"));
+            let rows = format!("lsp-add lan {port}\nlsp-set-addresses {port} {listed} unknown");
+            lab.nbctl(&rows).await?;
+            let mac = format!("fa:16:3e:00:01:0{number}");
+            let addresses = [&*format!("{own}/24"), &*format!("{member}/24")];
+            let machine = Machine::plug(node, port, &mac, &addresses).await?;
+            let witness = Witness::start(&machine.netns, port, 80)?;
+            machines.push((machine, own.parse()?, member.parse()?, witness));
+        }
+        for (from, to) in machines.iter().zip(machines.iter().rev()) {
+            is_seen(&from.0.netns, Over::Tcp, ([to.2], 80), [from.1]).await?;
+        }
+        for (machine, ..) in machines {
+            machine.unplug().await?;
+        }
+        lab.nbctl("lb-del web").await?;
+        without(lab, &["lan"], &[]).await
     })
     .await
 }

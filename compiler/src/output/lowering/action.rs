@@ -211,12 +211,14 @@ fn lower_one(
                 Datapath::Every(_) => None,
             };
             let zone = zone.ok_or(LowerError::NoZone)?;
-            lowered.push(super::conntrack::nat(
-                *side,
-                (*address, *ports),
-                zone,
-                table,
-            ));
+            let nat = super::conntrack::nat(*side, (*address, *ports), zone, table);
+            // This packet may be one copy of a flood. Open vSwitch does not undo a translation
+            // between the buckets of a group, so all later copies would have the new address too.
+            let may_be_copy = flow.stage == Stage::LsOutUnsnat && address.is_some();
+            lowered.push(match may_be_copy {
+                true => OfAction::Clone(vec![nat]),
+                false => nat,
+            });
         }
         Action::DecrementTtl => lowered.push(OfAction::DecTtl),
         Action::Forward { node } => forward(node, names, lowered)?,
