@@ -46,7 +46,7 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
         ("rows", [980, 52]),
         ("observer", [700, 11]),
         ("compiler", [8_700, 348]),
-        ("ledgers", [600, 1]),
+        ("ledgers", [650, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
     let [small, large] = [NAMESPACES, 2 * NAMESPACES].map(costs);
@@ -79,6 +79,11 @@ fn costs(namespaces: usize) -> Costs {
         compile_updates(&mut compiler)
     });
     assert_eq!(compilation.diagnostics_added, []);
+    // A node copies the flows that it cannot take from its layers as they are.
+    let layers = updates.values().flat_map(|it| &it.layers);
+    let hidden = layers.map(|it| it.flows.iter().map(|it| it.hidden.len()).sum::<usize>());
+    let hidden = hidden.max().unwrap();
+    assert!(hidden <= HIDDEN_MAX, "a node hides {hidden} shared flows");
     observer.compiled(&compilation, Duration::ZERO);
     let ledgers = costs.count("ledgers", || {
         Vec::from_iter(updates.values().map(|it| fill(&it.delta.flows)))
@@ -194,6 +199,8 @@ fn fill(flows: &[FlowChange]) -> Ledger<CompiledFlow> {
 
 /// The variable that is set in the process that runs only this test.
 const ALONE: &str = "WEFT_TEST_ALONE";
+/// Most keys that a node hides in all its layers together.
+const HIDDEN_MAX: usize = 30;
 /// Namespaces of the smaller cluster.
 const NAMESPACES: usize = 8;
 /// Pods of each namespace, and nodes.

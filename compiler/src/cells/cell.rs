@@ -521,6 +521,10 @@ macro_rules! table {
     computed BalancedNodes(switch: Uuid) -> () = balancer::row::nodes;
     /// Nodes with a port of a switch that has a set of load balancers.
     relation NodesOfSet(set: Uuid) -> NodeName;
+    /// Adds the nodes of a set to [`NodesOfAnySet`].
+    computed SetNodes(set: Uuid) -> () = balancer::row::set_nodes;
+    /// Nodes with a port of a switch that has load balancers.
+    relation NodesOfAnySet -> NodeName;
     /// Routers of the switches that have a set of load balancers.
     relation RoutersOfSet(set: Uuid) -> Uuid;
     /// Those switches of a set whose ports may use addresses that they do not list.

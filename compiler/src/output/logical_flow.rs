@@ -149,6 +149,9 @@ pub enum NodeSet {
     },
 }
 
+/// In [`NodeSet::Balanced`], stands for all sets. No set has this UUID.
+pub(crate) const ANY_SET: Uuid = Uuid::nil();
+
 /// A logical flow.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogicalFlow {

@@ -18,7 +18,7 @@ use crate::output::compilation::CompiledFlow;
 use crate::output::compilation::unit::{
     CompiledUnit, ConjunctiveFlow, Entries, Part, Resolved, SharedPart, Unit,
 };
-use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::logical_flow::{ANY_SET, NodeSet, Scope};
 use crate::output::lowering::renumber;
 
 /// Demands the placement of a unit, or notes that it needs none.
@@ -208,6 +208,7 @@ fn relations_of(set: &NodeSet, component: impl FnOnce(Uuid) -> Option<Uuid>) -> 
             vec![cell::NodesOfDomain(component).into()]
         }
         NodeSet::Switch(switch) => vec![cell::NodesOfSwitch(*switch).into()],
+        NodeSet::Balanced(sets) if sets[..] == [ANY_SET] => vec![cell::NodesOfAnySet.into()],
         NodeSet::Balanced(sets) => sets
             .iter()
             .map(|set| cell::NodesOfSet(*set).into())

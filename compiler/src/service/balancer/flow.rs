@@ -43,7 +43,7 @@ use crate::network::unit::draft::{Draft, datapath_name, physical_flow};
 use crate::network::unit::fragments::Reassembly;
 use crate::network::unit::host::out_again;
 use crate::output::expression::{destination_field, destined_to, source_field};
-use crate::output::logical_flow::{Datapath, NodeSet, Scope};
+use crate::output::logical_flow::{ANY_SET, Datapath, NodeSet, Scope};
 use crate::output::lowering::track;
 use crate::output::physical::families;
 use crate::pipeline::register::access;
@@ -86,8 +86,6 @@ pub(crate) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
         return;
     };
     let scope = nodes_of(&[set]);
-    track_requests(draft, &scope);
-    answer::compile(draft, &scope);
     let mut add = draft.flows(EVERY_SWITCH, &scope);
     // A packet to a hairpin address is an endpoint's reply to itself.
     for address in reader.members(cell::HairpinsOf(set)) {
@@ -95,6 +93,13 @@ pub(crate) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
         let reply = SET.is(number) & destined_to(address);
         add(stage, priority::TO_HAIRPIN, reply, turn_back(address));
     }
+    drop(add);
+    // The other flows are the same for all sets, and so share one layer. If each set's layer had
+    // them, every node with two sets would store a copy.
+    let scope = nodes_of(&[ANY_SET]);
+    track_requests(draft, &scope);
+    answer::compile(draft, &scope);
+    let mut add = draft.flows(EVERY_SWITCH, &scope);
     let mut pass = |stage, priority, matches| add(stage, priority, matches, vec![Action::next()]);
     for stage in [
         Stage::LsInPreStateful,

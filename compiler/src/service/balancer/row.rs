@@ -51,6 +51,7 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
     for node in reader.members(cell::NodesOfSwitch(switch)) {
         reader.put(cell::NodesOfSet(set), node);
     }
+    reader.demand(cell::SetNodes(set));
     // A switch is *open* if its ports may use addresses that they do not list, or have several.
     // Endpoints with such addresses need hairpin flows of their own.
     if !reader.is_empty(cell::UnlistedHosts(switch))
@@ -63,6 +64,13 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
         if let Some(router) = reader.read(cell::RouterPort(port)).map(|port| port.router) {
             reader.put(cell::RoutersOfSet(set), router);
         }
+    }
+}
+
+/// Adds the nodes of a set to those of all sets.
+pub(crate) fn set_nodes(reader: &mut Reader<'_>, set: Uuid) {
+    for node in reader.members(cell::NodesOfSet(set)) {
+        reader.put(cell::NodesOfAnySet, node);
     }
 }
 
