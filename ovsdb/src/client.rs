@@ -21,7 +21,7 @@ mod session;
 
 use std::io;
 use std::mem::MaybeUninit;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
@@ -115,7 +115,22 @@ impl Handle {
     }
 
     pub(crate) async fn monitor(&self, tables: Vec<MonitorTable>) -> Result<Arc<Mailbox>, Error> {
-        self.ask(|reply| Command::Monitor { tables, reply }).await
+        let is_connected = || self.trouble.borrow().is_empty();
+        let was_connected = is_connected();
+        let mut asked = pin!(self.request(|reply| Command::Monitor { tables, reply }));
+        let mut answer = wait_for_peer(self.request_timeout, &mut asked).await;
+        // The wait for the connection may have taken nearly all the time. To give up would discard
+        // the rows that are on their way.
+        if answer.is_none() && !was_connected && is_connected() {
+            answer = wait_for_peer(self.request_timeout, asked).await;
+        }
+        answer.unwrap_or_else(|| Err(self.timed_out(self.request_timeout)))
+    }
+
+    /// Sets whether the server is known to be reachable without a probe.
+    pub(crate) async fn vouch(&self, is_reachable: bool) {
+        let command = Box::new(Command::Vouch(is_reachable));
+        let _task_has_ended = self.commands.send(command).await;
     }
 
     pub(crate) async fn lock(
@@ -145,30 +160,35 @@ impl Handle {
         timeout: Option<Duration>,
         command: impl FnOnce(oneshot::Sender<Result<T, Error>>) -> Command,
     ) -> Result<T, Error> {
-        let (reply, answer) = oneshot::channel();
-        let ask = async {
-            self.commands
-                .send(Box::new(command(reply)))
-                .await
-                .map_err(|_| Error::Closed)?;
-            answer.await.map_err(|_| Error::Closed)?
-        };
         let Some(timeout) = timeout else {
-            return ask.await;
+            return self.request(command).await;
         };
-        wait_for_peer(timeout, ask).await.unwrap_or_else(|| {
-            let trouble = self.trouble.borrow().clone();
-            let reason = if trouble.is_empty() {
-                "connected, but no answer came".to_owned()
-            } else {
-                trouble
-            };
-            Err(Error::Timeout {
-                remote: self.remote.to_string(),
-                seconds: timeout.as_secs(),
-                reason,
-            })
-        })
+        let answer = wait_for_peer(timeout, self.request(command)).await;
+        answer.unwrap_or_else(|| Err(self.timed_out(timeout)))
+    }
+
+    async fn request<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<Result<T, Error>>) -> Command,
+    ) -> Result<T, Error> {
+        let (reply, answer) = oneshot::channel();
+        let sent = self.commands.send(Box::new(command(reply))).await;
+        sent.map_err(|_| Error::Closed)?;
+        answer.await.map_err(|_| Error::Closed)?
+    }
+
+    fn timed_out(&self, timeout: Duration) -> Error {
+        let trouble = self.trouble.borrow().clone();
+        let reason = if trouble.is_empty() {
+            "connected, but no answer came".to_owned()
+        } else {
+            trouble
+        };
+        Error::Timeout {
+            remote: self.remote.to_string(),
+            seconds: timeout.as_secs(),
+            reason,
+        }
     }
 }
 
@@ -300,6 +320,9 @@ impl Task {
             let unread_at = write_until.filter(|_| !rest.is_empty());
             let deadline = self.session.deadline();
             let deadline = unread_at.map_or(deadline, |at| at.min(deadline));
+            if self.session.is_resting() && unread_at.is_none() {
+                self.clock.rest_until(deadline);
+            }
             tokio::select! {
                 read = read_into(&mut reader, |bytes| framer.push(bytes)) => {
                     let length = read.map_err(|error| error.to_string())?;
@@ -390,6 +413,38 @@ const LEAVE: Duration = Duration::from_secs(1);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_monitor_has_its_whole_time_after_a_connection_that_came_late() {
+        let request_timeout = Duration::from_secs(30);
+        for (connects_at, answers_at, is_taken) in
+            [(29, 58, true), (29, 61, false), (31, 32, false)]
+        {
+            let (commands, mut sent) = mpsc::channel(1);
+            let (connection, trouble) = watch::channel("not connected yet".to_owned());
+            let handle = Handle {
+                commands,
+                remote: "unix:test".into(),
+                request_timeout,
+                trouble,
+            };
+            let server = async {
+                let Command::Monitor { reply, .. } = *sent.recv().await.expect("a command") else {
+                    panic!("another command")
+                };
+                tokio::time::sleep(Duration::from_secs(connects_at)).await;
+                connection.send_replace(String::new());
+                tokio::time::sleep(Duration::from_secs(answers_at - connects_at)).await;
+                reply.send(Ok(Arc::default())).is_ok()
+            };
+            let (monitor, was_awaited) = tokio::join!(handle.monitor(Vec::new()), server);
+            assert_eq!(
+                [monitor.is_ok(), was_awaited],
+                [is_taken; 2],
+                "{answers_at}"
+            );
+        }
+    }
 
     #[test]
     fn the_task_of_a_connection_fits_its_budget() {

@@ -48,7 +48,7 @@ pub struct ConnectOptions {
     /// Time for the answer to a request, including the wait for a connection. A `wait` operation
     /// adds its own timeout. With a `wait` that has none, the request has no limit. This is also
     /// the time for the server to complete a message that has begun, and to read what the client
-    /// has written.
+    /// has written. A monitor gets this time once more if the connection came during its wait.
     pub request_timeout: Duration,
 }
 
@@ -163,6 +163,14 @@ impl Connection {
 /// Like [`Connection::connect`]. Of several servers, it uses the leader of their cluster.
 pub fn connect_to_leader(remotes: Remotes, database: &str, options: ConnectOptions) -> Connection {
     Connection(Way::Wire(client::Handle::spawn(remotes, database, options)))
+}
+
+/// Sets whether the caller sees by other means that the server's machine is reachable. Meanwhile an
+/// idle connection is probed less often.
+pub async fn vouch(connection: &Connection, is_reachable: bool) {
+    if let Way::Wire(client) = &connection.0 {
+        client.vouch(is_reachable).await;
+    }
 }
 
 impl Monitor {

@@ -91,7 +91,7 @@ pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, 
 #[cfg(feature = "io")]
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::connection::{await_grant, connect_to_leader};
+    pub use crate::connection::{await_grant, connect_to_leader, vouch};
     pub use crate::database::fingerprint::derived;
     pub use crate::server::{restrict, serve_derived};
 }

@@ -5,6 +5,7 @@
 //! clock that advances by one *step* at most between two readings, and reads it after each step.
 //! A delay of any length then counts as one step, and the task can read the answer before the next.
 //!
+//! A task that waits for nothing from its peer may *rest*: it sleeps until its deadline at once.
 //! Long sleeps end on a *tick* that all clocks share, so that one wake-up of a thread serves many
 //! idle peers.
 //!
@@ -20,6 +21,8 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct PeerClock {
     step: Duration,
+    /// Length of the rest since the last reading, which may be more than a step.
+    rest: Duration,
     /// The last reading.
     shown: Instant,
     /// Real time of the last reading.
@@ -33,6 +36,7 @@ impl PeerClock {
         let read_at = tokio::time::Instant::now();
         PeerClock {
             step: step.clamp(STEP_MIN, STEP_MAX),
+            rest: Duration::ZERO,
             shown: read_at.into_std(),
             read_at,
         }
@@ -41,27 +45,28 @@ impl PeerClock {
     /// Reads the clock.
     pub fn now(&mut self) -> Instant {
         let before = std::mem::replace(&mut self.read_at, tokio::time::Instant::now());
-        let slack = if self.step < LONG {
-            Duration::ZERO
-        } else {
-            TICK
-        };
+        let most = self.step.max(std::mem::take(&mut self.rest));
+        let slack = if most < LONG { Duration::ZERO } else { TICK };
         let passed = self
             .read_at
             .duration_since(before)
-            .min(self.step.saturating_add(slack));
+            .min(most.saturating_add(slack));
         self.shown = self.shown.checked_add(passed).unwrap_or(self.shown);
         self.shown
     }
 
     /// Sleeps until this clock reaches `deadline` or has to be read, whichever is earlier.
     pub fn sleep_towards(&self, deadline: Instant) -> tokio::time::Sleep {
-        let rest = deadline
-            .saturating_duration_since(self.shown)
-            .min(self.step);
-        let end = self.read_at.checked_add(rest);
-        let end = end.filter(|_| rest >= LONG).and_then(next_tick).or(end);
+        let left = deadline.saturating_duration_since(self.shown);
+        let length = left.min(self.step.max(self.rest));
+        let end = self.read_at.checked_add(length);
+        let end = end.filter(|_| length >= LONG).and_then(next_tick).or(end);
         tokio::time::sleep_until(end.unwrap_or(self.read_at))
+    }
+
+    /// Lets the clock reach `deadline` without steps, until it is read. No timeout may be running.
+    pub fn rest_until(&mut self, deadline: Instant) {
+        self.rest = deadline.saturating_duration_since(self.shown);
     }
 }
 
@@ -129,6 +134,18 @@ mod tests {
             ends.insert(end);
         }
         assert!(ends.len() <= 21, "{}", ends.len());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rest_takes_one_sleep_and_steps_follow_it() {
+        let mut clock = PeerClock::new(LIMIT);
+        let deadline = clock.now() + LIMIT * 10;
+        clock.rest_until(deadline);
+        clock.sleep_towards(deadline).await;
+        let rested = clock.now();
+        assert!(rested >= deadline);
+        advance(LIMIT * 10).await;
+        assert_eq!(clock.now(), rested + LIMIT + TICK);
     }
 
     #[tokio::test(start_paused = true)]

@@ -16,6 +16,7 @@
 //! events for the reader. If the session has the only reference to a mailbox, the reader is gone.
 
 mod answer;
+mod keep_alive;
 mod schemas;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -39,6 +40,8 @@ use crate::operation::{Operation, OperationResult};
 use crate::row::RowChange;
 use crate::schema::DatabaseSchema;
 use crate::server::lock::LockMode;
+
+use keep_alive::KeepAlive;
 
 type ReplyTo<T> = oneshot::Sender<Result<T, Error>>;
 
@@ -65,6 +68,8 @@ pub(super) enum Command {
         name: String,
         reply: ReplyTo<()>,
     },
+    /// Whether the server's machine is known to be reachable.
+    Vouch(bool),
 }
 
 /// A session with a server, across connections.
@@ -72,7 +77,6 @@ pub(super) enum Command {
 pub(super) struct Session {
     remote: Arc<str>,
     database: String,
-    probe: Duration,
     replica_bytes_max: Option<usize>,
     /// `None` unless the session follows the leader of a cluster.
     leader: Option<Leader>,
@@ -88,8 +92,7 @@ pub(super) struct Session {
     method: Method,
     next_id: u64,
     out: Vec<u8>,
-    last_heard: Instant,
-    is_probed: bool,
+    keep_alive: KeepAlive,
     /// Time in which the schema must arrive, and each message after its first part.
     message_time: Duration,
     connected_at: Instant,
@@ -165,7 +168,6 @@ impl Session {
         Session {
             remote,
             database: database.to_owned(),
-            probe,
             replica_bytes_max: None,
             leader: None,
             state: State::Down,
@@ -177,8 +179,7 @@ impl Session {
             method: Method::Since,
             next_id: 1,
             out: Vec::new(),
-            last_heard: Instant::now(),
-            is_probed: false,
+            keep_alive: KeepAlive::new(probe, Instant::now()),
             message_time: MESSAGE_TIME,
             connected_at: Instant::now(),
             message_began: None,
@@ -218,14 +219,16 @@ impl Session {
 
     /// When [`Session::tick`] is due.
     pub(super) fn deadline(&self) -> Instant {
-        let silence = if self.is_probed {
-            self.probe.saturating_mul(2)
-        } else {
-            self.probe
-        };
-        self.last_heard
-            .checked_add(silence)
-            .unwrap_or(self.last_heard)
+        self.keep_alive.deadline(self.is_idle())
+    }
+
+    /// True if the server owes nothing until [`Session::deadline`].
+    pub(super) fn is_resting(&self) -> bool {
+        self.is_idle() && !self.keep_alive.is_probing()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.is_ready() && self.pending.is_empty() && self.message_began.is_none()
     }
 
     /// Starts the session on a new connection.
@@ -233,9 +236,7 @@ impl Session {
         self.state = State::Greeting;
         self.method = Method::Since;
         self.out.clear();
-        self.last_heard = now;
-        self.is_probed = false;
-        self.message_began = None;
+        self.note_message(now);
         self.connected_at = now;
         match self.leader {
             Some(_) => self.send("monitor", &Leader::request(), Pending::Role),
@@ -253,7 +254,7 @@ impl Session {
         let Some(leader) = &mut self.leader else {
             return Ok(());
         };
-        Ok(leader.check(&self.database, updates, self.last_heard)?)
+        Ok(leader.check(&self.database, updates, self.keep_alive.heard_at())?)
     }
 
     /// Ends the session on a lost connection.
@@ -312,15 +313,7 @@ impl Session {
     /// # Errors
     /// If the server did not answer the probe. The caller closes the connection.
     pub(super) fn tick(&mut self, now: Instant) -> Result<(), String> {
-        let silence = now.saturating_duration_since(self.last_heard);
-        let patience = self.probe.saturating_mul(2);
-        if self.is_probed && silence >= patience {
-            // The limit, not the measured time: a reason that differs each time would be logged
-            // each time.
-            return Err(format!("silent for {} s", patience.as_secs()));
-        }
-        if !self.is_probed && silence >= self.probe {
-            self.is_probed = true;
+        if self.keep_alive.needs_probe(now, self.is_idle())? {
             jsonrpc::write_request(&mut self.out, "echo", &json!([]), &json!("echo"));
         }
         self.drop_abandoned();
@@ -329,7 +322,7 @@ impl Session {
 
     /// Carries out a command, or keeps it until there is a connection.
     pub(super) fn command(&mut self, command: Command) {
-        if self.state != State::Ready {
+        if self.state != State::Ready && !matches!(command, Command::Vouch(_)) {
             self.waiting.retain(|waiting| !waiting.is_abandoned());
             self.waiting.push_back(command);
             return;
@@ -338,6 +331,7 @@ impl Session {
             return;
         }
         match command {
+            Command::Vouch(is_reachable) => self.keep_alive.is_vouched = is_reachable,
             Command::Schema { reply } => {
                 if let Some(schema) = &self.schema {
                     // The caller may have stopped waiting, here and below.
@@ -414,8 +408,7 @@ impl Session {
     }
 
     fn note_message(&mut self, now: Instant) {
-        self.last_heard = now;
-        self.is_probed = false;
+        self.keep_alive.heard(now);
         self.message_began = None;
     }
 
@@ -473,8 +466,7 @@ impl Session {
             let limit = self.message_time.as_secs();
             return Err(format!("a message took more than {limit} s"));
         }
-        self.last_heard = now;
-        self.is_probed = false;
+        self.keep_alive.heard(now);
         Ok(())
     }
 
@@ -664,6 +656,7 @@ impl Command {
             Command::Monitor { reply, .. } => drop(reply.send(Err(error))),
             Command::Lock { reply, .. } => drop(reply.send(Err(error))),
             Command::Unlock { reply, .. } => drop(reply.send(Err(error))),
+            Command::Vouch(_) => {}
         }
     }
 
@@ -674,6 +667,7 @@ impl Command {
             Command::Monitor { reply, .. } => reply.is_closed(),
             Command::Lock { reply, .. } => reply.is_closed(),
             Command::Unlock { reply, .. } => reply.is_closed(),
+            Command::Vouch(_) => false,
         }
     }
 }

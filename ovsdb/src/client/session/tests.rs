@@ -301,6 +301,37 @@ fn a_silent_server_is_probed_and_then_disconnected() {
 }
 
 #[test]
+fn a_server_that_the_caller_vouches_for_is_probed_less_often_only_while_it_owes_nothing() {
+    type Change = fn(&mut Client);
+    let changes: [(Change, u32); 3] = [
+        (|_| (), 6),
+        (|it| it.session.command(Command::Vouch(false)), 3),
+        (
+            |it| it.session.send("list_dbs", &json!([]), Pending::Nothing),
+            3,
+        ),
+    ];
+    for (change, probed_at) in changes {
+        let mut client = Client::new();
+        client.session.command(Command::Vouch(true));
+        client.connect();
+        for second in 1..=probed_at {
+            if second == 3 {
+                change(&mut client);
+            }
+            let now = client.now + SECOND * second;
+            client.session.tick(now).expect("alive");
+            let is_probed = client.sent().iter().any(|it| it.0 == "echo");
+            assert_eq!(is_probed, second == probed_at, "after {second} s");
+        }
+        let end = client.now + SECOND * (probed_at + 1);
+        assert_eq!(client.session.deadline(), end);
+        assert!(!client.session.is_resting());
+        client.session.tick(end).expect_err("silent");
+    }
+}
+
+#[test]
 fn invalid_answers_end_the_connection_but_not_the_client() {
     let bad_monitors = [
         json!({}),
