@@ -333,7 +333,9 @@ impl Chassis {
                 let pause = outcome.is_err().then_some(RETRY_WAIT);
                 // The loss of the connection is logged, and the next rows show what is missing.
                 let is_cut_off = std::mem::take(&mut self.is_cut_off);
-                self.failure = outcome.err().filter(|_| !is_cut_off);
+                if outcome.is_ok() || !is_cut_off {
+                    self.failure = outcome.err();
+                }
                 self.transaction = Turn::ended(now, pause);
             }
             Event::Tick => {}

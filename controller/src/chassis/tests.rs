@@ -92,6 +92,26 @@ fn a_failed_transaction_is_repeated_and_is_a_problem_unless_the_connection_has_e
 }
 
 #[test]
+fn a_transaction_that_is_cut_off_keeps_the_failure_before_it() {
+    let mut chassis = Chassis::new(Configuration::new("192.0.2.1".parse().ok(), None));
+    let (now, reason) = (Instant::now(), "reset".to_owned());
+    let events = [
+        Event::Believed(true),
+        Event::Database(weft_ovsdb::Event::Snapshot(vec![])),
+        external_ids(&[]),
+        Event::TransactionEnded(Err("refused".to_owned())),
+        Event::Tick,
+        Event::Database(weft_ovsdb::Event::Disconnected { reason }),
+        external_ids(&[]),
+        Event::TransactionEnded(Err("no result".to_owned())),
+    ];
+    for (step, event) in (0..).zip(events) {
+        chassis.handle(event, now + RETRY_WAIT * step);
+    }
+    assert_eq!(chassis.faults(), [Fault::Database("refused".to_owned())]);
+}
+
+#[test]
 fn a_node_with_a_newer_format_is_reported_and_left_alone() {
     let node = |format: &str| {
         let mut configuration = Configuration::new(None, None);
