@@ -11,6 +11,8 @@
 //! Requests have transaction ID 0, which no request of a session has. A switch answers in order, so
 //! the meters end a round.
 
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use openflow_rs::internal::{Listed, Listing, Statistics};
 use openflow_rs::{ALL_METERS, Message, MultipartRequest, Part, PortNo};
@@ -27,12 +29,43 @@ pub(crate) struct CounterReader {
     round: Option<(Counters, DroppedRequests)>,
 }
 
+/// When rounds begin. A round has one probe interval in which it may join other messages, such as
+/// an echo request, and so needs no wake-up and no write of its own.
+#[derive(Debug)]
+pub(crate) struct Rounds {
+    probe: Duration,
+    earliest: Instant,
+}
+
 /// The meaning of a reply to one of these requests.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Counted {
     Incomplete,
     Round(Counters, DroppedRequests),
     Port(u32, Traffic),
+}
+
+impl Rounds {
+    pub(crate) fn new(probe: Duration, now: Instant) -> Rounds {
+        let earliest = now + probe / 2;
+        Rounds { probe, earliest }
+    }
+
+    /// Returns whether a round begins now. `is_writing` is true if other messages are about to be
+    /// sent.
+    pub(crate) fn begins(&mut self, now: Instant, is_writing: bool) -> bool {
+        let begins = now >= self.due_at() || is_writing && now >= self.earliest;
+        if begins {
+            let after_delay = now + self.probe * (ROUND_PROBES - 1);
+            self.earliest = after_delay.max(self.earliest + self.probe * ROUND_PROBES);
+        }
+        begins
+    }
+
+    /// Returns the latest time for the next round.
+    pub(crate) fn due_at(&self) -> Instant {
+        self.earliest + self.probe
+    }
 }
 
 impl CounterReader {
@@ -135,6 +168,8 @@ fn encode(request: MultipartRequest) -> Bytes {
     message.encode(0).expect("the request has a few bytes")
 }
 
+/// Mean time between two rounds, in probe intervals.
+const ROUND_PROBES: u32 = 3;
 /// Most bytes of the instructions of a flow without actions: one empty list.
 const NO_ACTIONS_MAX: usize = 8;
 /// Tables in which a miss is a lost packet.
@@ -163,6 +198,19 @@ mod tests {
     const TABLE_STATS: u16 = 3;
     const PORT_STATS: u16 = 4;
     const METER_STATS: u16 = 9;
+
+    #[test]
+    fn a_round_joins_other_messages_and_is_not_more_frequent_for_them() {
+        let start = Instant::now();
+        for (writes_every, expected) in [(1, [3, 18, 33]), (5, [5, 20, 35]), (99, [8, 23, 38])] {
+            let mut rounds = Rounds::new(Duration::from_secs(5), start);
+            let begun = (1..45).filter(|second| {
+                let now = start + Duration::from_secs(*second);
+                rounds.begins(now, second % writes_every == 0)
+            });
+            assert_eq!(Vec::from_iter(begun), expected);
+        }
+    }
 
     #[test]
     fn the_meters_of_all_ports_add_up_for_each_kind() {

@@ -199,6 +199,8 @@ pub(crate) struct Instructions {
     pub mirrors: Option<Arc<MirrorTunnels>>,
     /// The node's stage on the way to encrypted tunnels, if changed. It is written to the database.
     pub step: Option<Step>,
+    /// New value, if changed: true if the node's switch answers over OpenFlow.
+    pub switch_answers: Option<bool>,
 }
 
 #[cfg(test)]

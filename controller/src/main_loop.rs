@@ -318,7 +318,7 @@ impl Main {
                     self.handle(ClusterEvent::Unhold);
                 }
                 Wake::Nodes(nodes) => self.handle(ClusterEvent::Nodes(nodes)),
-                Wake::Node(report) => self.take_report(report),
+                Wake::Node(report) => self.take_reports(report),
                 Wake::Compiled(Ok(compiled)) => self.take_compilation(*compiled).await?,
                 Wake::Errand(Errand::Query(request)) => self.answer(*request).await?,
                 Wake::Errand(Errand::Access(access)) => access(&mut self.observer),
@@ -333,7 +333,8 @@ impl Main {
             }
             self.take_written(&mut sources.monitor);
             let released = self.pace.release(Instant::now());
-            (released.iter().filter_map(|it| self.nodes.get(it))).for_each(|it| it.flows.wake());
+            (released.iter().filter_map(|it| self.nodes.get(it)))
+                .for_each(|it| it.mail.flows.wake());
             self.log_problems();
             self.publish();
             self.publish_next_hops();
@@ -468,12 +469,12 @@ impl Main {
                     }
                     if let Some(tasks) = self.nodes.get(&node) {
                         let waits = stale_zones.is_empty() && self.pace.holds(&node, &update);
-                        tasks.flows.leave_quietly(|delivery| {
+                        tasks.mail.flows.leave_quietly(|delivery| {
                             delivery.stale_zones.extend(stale_zones);
                             delivery.update(update, generation);
                         });
                         if !waits {
-                            tasks.flows.wake();
+                            tasks.mail.flows.wake();
                         }
                     }
                 }
@@ -489,7 +490,7 @@ impl Main {
                 }
                 ClusterEffect::Dial(node, bridge) => {
                     if let Some(tasks) = self.nodes.get(&node) {
-                        tasks.flows.leave(|delivery| {
+                        tasks.mail.flows.leave(|delivery| {
                             delivery.dial = true;
                             delivery.bridge = Some(bridge);
                         });
@@ -502,7 +503,7 @@ impl Main {
                     if let Some(tasks) = self.nodes.get_mut(&duty.node) {
                         if duty.step.is_some() && tasks.step != duty.step {
                             tasks.step = duty.step;
-                            tasks.instructions.leave(|it| it.step = duty.step);
+                            tasks.mail.instructions.leave(|it| it.step = duty.step);
                         }
                         tasks.set_probing(duty.probes.then(|| self.peers.subscribe()));
                     }
@@ -530,7 +531,7 @@ impl Main {
     /// Changes the instructions for a node's OVSDB task, if it has one.
     fn instruct(&self, node: &NodeName, change: impl FnOnce(&mut Instructions)) {
         if let Some(tasks) = self.nodes.get(node) {
-            tasks.instructions.leave(change);
+            tasks.mail.instructions.leave(change);
         }
     }
 
@@ -587,7 +588,10 @@ impl Main {
         };
         for node in self.unseeded.drain(..) {
             if let (Some(state), Some(tasks)) = (compiler.desired(&node), self.nodes.get(&node)) {
-                tasks.flows.leave(|it| it.update(whole_update(state), None));
+                tasks
+                    .mail
+                    .flows
+                    .leave(|it| it.update(whole_update(state), None));
             }
         }
     }

@@ -10,8 +10,8 @@
 //! reports is full, a node's tasks wait and stop reading from their peers.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -25,6 +25,7 @@ use weft_schema::health_check::Endpoint;
 use weft_schema::internal::encryption::Step;
 use weft_stream::internal::sleep_until;
 use weft_stream::{PeerName, Tls, TlsClient};
+use weft_untrusted::Allowance;
 
 use crate::chassis::{Configuration, Facts, Offer, Readiness};
 use crate::cluster::Link;
@@ -45,10 +46,41 @@ mod turns;
 mod writer;
 
 /// State that the OpenFlow sessions of a controller share.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Shared {
     turns: Arc<turns::Turns>,
     known: Arc<KnownEntries>,
+    /// Limits the log lines about bundles. One changed endpoint causes a bundle for every node.
+    bundle_lines: Arc<Mutex<Allowance>>,
+}
+
+impl Shared {
+    fn is_bundle_logged(&self, now: Instant) -> bool {
+        let lines = self.bundle_lines.lock();
+        lines.unwrap_or_else(PoisonError::into_inner).take(1, now)
+    }
+}
+
+impl Default for Shared {
+    fn default() -> Shared {
+        let lines = Allowance::new(BUNDLE_LINES, Duration::from_secs(1));
+        Shared {
+            turns: Arc::default(),
+            known: Arc::default(),
+            bundle_lines: Arc::new(Mutex::new(lines)),
+        }
+    }
+}
+
+/// The mailboxes of a node's tasks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Mailboxes {
+    pub(crate) flows: Arc<Mailbox<Delivery>>,
+    pub(crate) instructions: Arc<Mailbox<Instructions>>,
+    pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
+    /// Requests of commands that examine the switch (`taps.rs`).
+    pub(crate) orders: Arc<Mailbox<Orders>>,
+    readers: Arc<Mailbox<Readers>>,
 }
 
 /// Reports of a node's tasks to the main loop.
@@ -138,12 +170,7 @@ type TrafficRequests = Vec<(u32, oneshot::Sender<Traffic>)>;
 #[derive(Debug)]
 pub(crate) struct NodeTasks {
     pub(crate) incarnation: u64,
-    pub(crate) flows: Arc<Mailbox<Delivery>>,
-    pub(crate) instructions: Arc<Mailbox<Instructions>>,
-    pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
-    /// Requests of commands that examine the switch (`taps.rs`).
-    pub(crate) orders: Arc<Mailbox<Orders>>,
-    readers: Arc<Mailbox<Readers>>,
+    pub(crate) mail: Mailboxes,
     pub(crate) tls: Option<TlsClient>,
     /// True once the OVSDB task has got a list of watches.
     pub(crate) has_watches: bool,
@@ -168,11 +195,7 @@ impl NodeTasks {
         // With TLS, the name is always valid: otherwise the nodes file would have been refused.
         let name = PeerName::new(node.as_str()).ok();
         let tls = settings.tls.zip(name).map(|(tls, name)| tls.to(name));
-        let flows = Mailbox::<Delivery>::new();
-        let instructions = Mailbox::<Instructions>::new();
-        let traffic = Mailbox::new();
-        let orders = Mailbox::new();
-        let readers = Mailbox::new();
+        let mail = Mailboxes::default();
         let reporter = Reporter {
             node: node.clone(),
             incarnation,
@@ -190,7 +213,7 @@ impl NodeTasks {
         let mut chassis = ovsdb::Task::new(
             spec.ovsdb.clone(),
             configuration,
-            instructions.clone(),
+            mail.instructions.clone(),
             of_task(Side::Ovsdb),
         );
         chassis.reports_offers = settings.reports_offers;
@@ -199,10 +222,7 @@ impl NodeTasks {
             let span = tracing::info_span!("openflow", %node);
             let session = openflow::Task::new(
                 spec.clone(),
-                flows.clone(),
-                traffic.clone(),
-                orders.clone(),
-                readers.clone(),
+                mail.clone(),
                 settings.shared.clone(),
                 of_task(Side::Openflow),
             );
@@ -210,11 +230,7 @@ impl NodeTasks {
         }
         NodeTasks {
             incarnation,
-            flows,
-            instructions,
-            traffic,
-            orders,
-            readers,
+            mail,
             tls,
             has_watches: false,
             step: None,
@@ -228,7 +244,7 @@ impl NodeTasks {
     /// the main loop has applied them. While the switch does not answer, it does not complete.
     pub(crate) fn read_record(&self) -> oneshot::Receiver<()> {
         let (reader, read) = oneshot::channel();
-        self.readers.leave(|readers| {
+        self.mail.readers.leave(|readers| {
             readers.retain(|it| !it.is_closed());
             readers.push(reader);
         });
@@ -250,7 +266,7 @@ impl NodeTasks {
         // Earlier tasks of this kind have ended.
         while self.tasks.try_join_next().is_some() {}
         let reporter = self.reporter.clone();
-        let mut prober = Prober::new(reporter.node.clone(), self.orders.clone(), peers);
+        let mut prober = Prober::new(reporter.node.clone(), self.mail.orders.clone(), peers);
         let cancel = self.probing.insert(reporter.cancel.child_token()).clone();
         self.tasks.spawn(async move {
             while let Some(hearing) = cancel.run_until_cancelled(prober.next()).await {
@@ -306,6 +322,9 @@ impl Reporter {
         }
     }
 }
+
+/// Number of log lines about the bundles of all nodes in a second.
+const BUNDLE_LINES: usize = 100;
 
 #[cfg(test)]
 mod tests {

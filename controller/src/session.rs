@@ -477,10 +477,10 @@ impl Session {
                 sender.directive_changed(&key, directive.as_deref());
             }
         }
-        self.markers.is_outdated |= delivery.layers.is_some() || !delivery.groups.is_empty();
+        self.markers.have_groups_changed |= !delivery.groups.is_empty();
         self.flows.expect(delivery.listed_flows.len());
         for (key, flow) in delivery.own_flows() {
-            self.markers.is_outdated = true;
+            self.markers.have_flows_changed = true;
             let old = self.flows.own(key).map(|it| &**it);
             self.markers.own_flows.replace(old, flow.map(|it| &**it));
             self.flows.want(key, flow.cloned());
@@ -491,8 +491,8 @@ impl Session {
             self.groups.want(&id, group);
         }
         if let Some(layers) = delivery.layers {
-            self.flows.want_layers(&layers.flows);
-            self.groups.want_layers(&layers.groups);
+            self.markers.have_flows_changed |= self.flows.want_layers(&layers.flows);
+            self.markers.have_groups_changed |= self.groups.want_layers(&layers.groups);
         }
         if delivery.has_turn {
             self.grant_turn();

@@ -75,7 +75,7 @@ impl Main {
             };
             Some(Visit {
                 job: self.job(exam, &node, &peers, snapshot)?,
-                orders: self.nodes.get(&node)?.orders.clone(),
+                orders: self.nodes.get(&node)?.mail.orders.clone(),
                 node: name.clone(),
             })
         });
@@ -105,6 +105,7 @@ impl Main {
                 orders: self
                     .nodes
                     .get(&NodeName::from(node.as_str()))?
+                    .mail
                     .orders
                     .clone(),
                 job: Job::Listeners(probes),
@@ -137,7 +138,7 @@ impl Main {
             ),
             Exam::Flows(selection) => {
                 // Groups that wait for their pace would look like drift.
-                self.nodes.get(node)?.flows.wake();
+                self.nodes.get(node)?.mail.flows.wake();
                 let state = compiler?.desired(node)?;
                 let title = |key| {
                     self.observer

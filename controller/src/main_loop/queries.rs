@@ -150,7 +150,7 @@ impl Main {
             .filter(|it| it.openflow && it.ovsdb)?;
         let (reply, replied) = oneshot::channel();
         let tasks = self.nodes.get(&NodeName::from(node))?;
-        tasks.traffic.leave(|asked| asked.push((port, reply)));
+        tasks.mail.traffic.leave(|asked| asked.push((port, reply)));
         Some(replied)
     }
 }

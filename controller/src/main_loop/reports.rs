@@ -3,7 +3,7 @@
 //! Invariant: the reports of a node are applied in their order, and those of its earlier tasks are
 //! ignored.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use weft_compiler::NodeName;
 use weft_compiler::internal::bfd_row;
@@ -16,6 +16,17 @@ use crate::session::RefusedKey;
 use crate::status::HostStatus;
 
 impl Main {
+    /// Applies a report and some that wait behind it, so that the state is published once for all.
+    pub(super) fn take_reports(&mut self, first: NodeReport) {
+        self.take_report(first);
+        let began = Instant::now();
+        while began.elapsed() < BATCH_TIME
+            && let Ok(report) = self.incoming.try_recv()
+        {
+            self.take_report(report);
+        }
+    }
+
     /// Applies a report, or defers it until the compilation has ended. A report of refused flows
     /// has to wait, because only the compiler knows the objects that the flows belong to.
     pub(super) fn take_report(&mut self, received: NodeReport) {
@@ -176,3 +187,6 @@ impl Main {
         }
     }
 }
+
+/// Longest time for which reports keep the main loop from its other events.
+const BATCH_TIME: Duration = Duration::from_micros(500);

@@ -65,7 +65,7 @@ impl Main {
             self.absences.set_dead(dead, interval, now);
         }
         for tasks in self.absences.take(now).filter_map(|it| self.nodes.get(it)) {
-            tasks.flows.leave(|it| it.was_absent = true);
+            tasks.mail.flows.leave(|it| it.was_absent = true);
         }
     }
 
@@ -73,7 +73,7 @@ impl Main {
     pub(super) fn report_recovery(&self, gateway: &NodeName, watcher: &NodeName) {
         let watch = self.watches.get(gateway).and_then(|it| it.get(watcher));
         if let Some((watch, tasks)) = watch.zip(self.nodes.get(gateway)) {
-            tasks.flows.leave(|it| {
+            tasks.mail.flows.leave(|it| {
                 it.recovered.insert(watch.port());
                 it.dial = true;
             });
@@ -87,11 +87,12 @@ impl Main {
             let mirrors = self.mirrors.get(node).map_or_else(Arc::default, Arc::clone);
             let lists = (Some(watches), Some(mirrors));
             tasks
+                .mail
                 .instructions
                 .leave(|it| (it.watches, it.mirrors) = lists);
             // The node may have been another replica's when its absence began.
             if !std::mem::replace(&mut tasks.has_watches, true) && self.absences.contains(node) {
-                tasks.flows.leave(|it| it.was_absent = true);
+                tasks.mail.flows.leave(|it| it.was_absent = true);
             }
         }
     }

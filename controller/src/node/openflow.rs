@@ -2,10 +2,13 @@
 //!
 //! The main loop sends *deliveries*: changes of the desired flows, with the number of their
 //! compilation, the *generation*. The task reports which generation the switch has acknowledged.
-//! The connection also serves counters (`counters.rs`), the *orders* of commands that examine the
-//! switch (`taps.rs`), and the *record*, which counts connections (`session/record.rs`).
+//! The connection also serves counters, the *orders* of commands that examine the switch, and the
+//! *record*, which counts connections (`openflow/conversation.rs`).
 //!
 //! A session reads all flows of its switch only in its *turn* (`node/turns.rs`).
+
+mod conversation;
+mod lull;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,27 +17,21 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::connection::{Connection, Remote, TlsClient};
-use openflow_rs::internal::receive_undecoded;
-use openflow_rs::{Header, Message};
 use weft_compiler::internal::NodeLayers;
 use weft_expr::Severity;
 use weft_stream::Trouble;
 use weft_stream::internal::PeerClock;
 use weft_untrusted::Allowance;
 
-use super::turns::Claim;
-use super::writer::Writer;
-use super::{Report, Reporter, Shared, TaskSettings, TrafficRequests, sleep_until};
+use super::{Mailboxes, Report, Reporter, Shared, TaskSettings, sleep_until};
 use crate::backoff::Backoff;
 use crate::cluster::Link;
-use crate::counters::{Counted, CounterReader, port_request};
-use crate::mailbox::{Delivery, Mailbox};
+use crate::mailbox::Delivery;
 use crate::nodes::NodeSpec;
 use crate::record::Readers;
 use crate::recording::{self, Track};
 use crate::session::ledger::Counts;
 use crate::session::{Effect, Event, Note, Outcome, Outgoing, Session, Totals};
-use crate::taps::{Orders, Taps};
 
 /// See the [module](self).
 pub(super) struct Task {
@@ -47,7 +44,7 @@ pub(super) struct Task {
     /// The session's time. It leaves out delays of this process, so that they cause no timeout.
     clock: PeerClock,
     probe: Duration,
-    mailbox: Arc<Mailbox<Delivery>>,
+    mailboxes: Mailboxes,
     reporter: Reporter,
     backoff: Backoff,
     link: Link,
@@ -67,9 +64,8 @@ pub(super) struct Task {
     /// The layers (flows that nodes share) of the last delivery that was written to `track`.
     recorded_layers: Arc<NodeLayers>,
     began: Instant,
-    traffic: Arc<Mailbox<TrafficRequests>>,
-    orders: Arc<Mailbox<Orders>>,
-    readers: Arc<Mailbox<Readers>>,
+    /// True if the OVSDB task was last told that the switch answers.
+    has_vouched: bool,
     /// The queries that wait until the session has read the record's counters again.
     waiting: Readers,
     shared: Shared,
@@ -88,10 +84,7 @@ enum Verdict {
 impl Task {
     pub(super) fn new(
         spec: NodeSpec,
-        mailbox: Arc<Mailbox<Delivery>>,
-        traffic: Arc<Mailbox<TrafficRequests>>,
-        orders: Arc<Mailbox<Orders>>,
-        readers: Arc<Mailbox<Readers>>,
+        mailboxes: Mailboxes,
         shared: Shared,
         settings: TaskSettings,
     ) -> Task {
@@ -107,7 +100,7 @@ impl Task {
             tls: settings.tls,
             bridge: None,
             probe,
-            mailbox,
+            mailboxes,
             reporter: settings.reporter,
             backoff: Backoff::new(),
             link: Link::Down,
@@ -120,9 +113,7 @@ impl Task {
             track: settings.track,
             recorded_layers: Arc::default(),
             began: now,
-            traffic,
-            orders,
-            readers,
+            has_vouched: false,
             waiting: Readers::new(),
             shared,
             delivered: 0,
@@ -160,7 +151,7 @@ impl Task {
                     Some(remote) if self.session.is_wanted() => break remote,
                     _ => {}
                 }
-                let delivery = self.mailbox.take().await;
+                let delivery = self.mailboxes.flows.take().await;
                 self.deliver(delivery, &mut queue).await;
             };
             // Boxed, so that the task does not keep the space of a TLS handshake.
@@ -179,6 +170,7 @@ impl Task {
                         tracing::debug!(%remote, "switch connected");
                     }
                     let reason = self.converse(connection).await;
+                    self.vouch(false);
                     // A switch that was never ready is reported as unreachable.
                     if self.link == Link::Up {
                         if is_logged || self.is_reported() {
@@ -220,7 +212,7 @@ impl Task {
         loop {
             tokio::select! {
                 () = sleep_until(Some(until)) => return,
-                delivery = self.mailbox.take() => {
+                delivery = self.mailboxes.flows.take() => {
                     let dial = delivery.dial;
                     self.deliver(delivery, &mut queue).await;
                     if dial {
@@ -232,152 +224,10 @@ impl Task {
         }
     }
 
-    /// Runs the session until the connection ends. Returns the reason.
-    async fn converse(&mut self, connection: Connection) -> String {
-        let (sender, mut receiver) = connection.split();
-        let mut writer = Writer::new(sender);
-        // A session has at most one bundle and a few requests in flight. It limits the replies to
-        // echo requests. If a switch does not read them, the connection is closed after a timeout.
-        let mut queue: VecDeque<Outgoing> = VecDeque::new();
-        let (mut counters, mut asked) = (CounterReader::default(), TrafficRequests::new());
-        let mut taps = Taps::default();
-        let mut turn = Claim::new(Arc::clone(&self.shared.turns));
-        let mut count_at = Instant::now() + self.probe;
-        let (mut echo_due, mut is_silent) = (None, false);
-        let mut verdict = self.handle(Event::Connected, &mut queue).await;
-        loop {
-            if let Verdict::Close(reason) = verdict {
-                return reason;
-            }
-            if queue.len() > QUEUE_MAX {
-                return format!("the switch does not read: more than {QUEUE_MAX} messages wait");
-            }
-            let now = self.clock.now();
-            writer.begin(&mut queue, now);
-            let limit = self.session.timeout();
-            let unread_at = writer.waits_since().map(|since| since + limit);
-            if unread_at.is_some_and(|at| now >= at) {
-                return format!("the switch did not read for {limit:?}");
-            }
-            let quiet_since = self.session.quiet_since();
-            // Counted from the request, so that a controller that was held up does not blame the
-            // switch.
-            echo_due = quiet_since.map(|_| echo_due.unwrap_or(now + self.probe));
-            if is_silent != echo_due.is_some_and(|due| now >= due) {
-                is_silent = !is_silent;
-                let silence = quiet_since.filter(|_| is_silent).map(|since| now - since);
-                self.reporter.report(Report::Silent(silence)).await;
-            }
-            let deadlines = [
-                self.session.deadline(),
-                unread_at,
-                echo_due.filter(|_| !is_silent),
-            ];
-            let deadline = deadlines.into_iter().flatten().min();
-            turn.update(self.session.need(), self.session.has_finished_turn());
-            self.lingers
-                .store(self.session.attends(), Ordering::Relaxed);
-            verdict = tokio::select! {
-                () = self.reporter.cancel.cancelled(), if self.session.attends() => {
-                    // The task is ending, so the switch must stop pausing DNS queries for it. A
-                    // recording has no event for this, so it ends here.
-                    self.track = None;
-                    queue.extend(self.session.leave().map(Outgoing::from));
-                    Verdict::Continue
-                }
-                received = receive_undecoded(&mut receiver) => match received {
-                    Ok(Some((Header { xid, length, .. }, bytes))) => {
-                        // A switch may send faster than this task reads. Then it would never wait,
-                        // and others would.
-                        tokio::task::yield_now().await;
-                        turn.note_transfer(length.into());
-                        if counters.take_flows(xid, &bytes) {
-                            continue;
-                        }
-                        if let Some(next) = self.handle_listing(xid, &bytes, &mut queue).await
-                        {
-                            verdict = next;
-                            continue;
-                        }
-                        let decoded = Message::decode(&bytes).map(|(_, message)| message);
-                        let decoded = decoded.map_err(|error| error.to_string());
-                        let Some(decoded) = taps.take(xid, length.into(), decoded, Instant::now()) else {
-                            continue;
-                        };
-                        if let Ok(message) = &decoded
-                            && let Some(counted) = counters.take(xid, message)
-                        {
-                            self.pass_on(counted, &mut asked).await;
-                            continue;
-                        }
-                        let event = match decoded {
-                            Ok(message) => Event::Received { xid, message },
-                            Err(error) => Event::Garbled { xid, error },
-                        };
-                        self.handle_message(event, Some(&bytes), &mut queue).await
-                    }
-                    Ok(None) => return "the switch closed the connection".to_owned(),
-                    Err(error) => return error.to_string(),
-                },
-                written = writer.written() => match written {
-                    Ok(written) => {
-                        turn.note_transfer(written.bytes);
-                        match written.has_more {
-                            true => self.deliver(Delivery { is_taking: true, ..Delivery::default() }, &mut queue).await,
-                            false => Verdict::Continue,
-                        }
-                    }
-                    Err(error) => return error,
-                },
-                delivery = self.mailbox.take() => self.deliver(delivery, &mut queue).await,
-                () = turn.granted(self.progress.0.desired + self.progress.1.desired) => {
-                    self.deliver(Delivery { has_turn: true, ..Delivery::default() }, &mut queue).await
-                }
-                () = sleep_until(Some(count_at)), if self.link == Link::Up => {
-                    count_at = Instant::now() + self.probe.saturating_mul(COUNT_PROBES);
-                    queue.push_back(counters.begin().into());
-                    Verdict::Continue
-                }
-                orders = self.orders.take(), if self.link == Link::Up => {
-                    let (xid, now) = (self.session.unused_xid(), Instant::now());
-                    let orders = orders.into_iter().filter(|(_, caller)| !caller.is_closed());
-                    let messages = orders.map(|(order, caller)| taps.begin(order, caller, xid, now));
-                    queue.extend(messages.filter(|it| !it.is_empty()).map(Outgoing::from));
-                    self.deliver(Delivery { has_taps: taps.was_used(), ..Delivery::default() }, &mut queue).await
-                }
-                readers = self.readers.take(), if self.link == Link::Up => {
-                    self.waiting.retain(|it| !it.is_closed());
-                    self.waiting.extend(readers);
-                    self.deliver(Delivery { reads_record: true, ..Delivery::default() }, &mut queue).await
-                }
-                () = sleep_until(taps.deadline()) => {
-                    queue.push_back(taps.expire(Instant::now()).into());
-                    Verdict::Continue
-                }
-                requests = self.traffic.take() => {
-                    asked.retain(|(_, reply)| !reply.is_closed());
-                    queue.extend(requests.iter().map(|(port, _)| Outgoing::from(port_request(*port))));
-                    asked.extend(requests);
-                    Verdict::Continue
-                }
-                () = self.clock.sleep_towards(deadline.unwrap_or(now + limit)) => self.handle(Event::Tick, &mut queue).await,
-            };
-        }
-    }
-
-    /// Passes counters to the main loop, or to the queries that wait for them.
-    async fn pass_on(&self, counted: Counted, asked: &mut TrafficRequests) {
-        match counted {
-            Counted::Incomplete => {}
-            Counted::Round(counters, requests) => {
-                let report = Report::Counters(counters, requests);
-                self.reporter.report(report).await;
-            }
-            Counted::Port(port, traffic) => {
-                for (_, reply) in asked.extract_if(.., |(wanted, _)| *wanted == port) {
-                    let _caller_is_gone = reply.send(traffic);
-                }
-            }
+    /// Tells the OVSDB task whether the switch answers. Its own probes are rarer meanwhile.
+    fn vouch(&mut self, answers: bool) {
+        if std::mem::replace(&mut self.has_vouched, answers) != answers {
+            (self.mailboxes.instructions).leave(|it| it.switch_answers = Some(answers));
         }
     }
 
@@ -546,6 +396,11 @@ impl Task {
         Some(self.spec.openflow(bridge))
     }
 
+    fn is_bundle_logged(&mut self) -> bool {
+        let now = Instant::now();
+        self.bundles.take(1, now) && self.shared.is_bundle_logged(now)
+    }
+
     fn log(&mut self, note: &Note) {
         match note {
             Note::Read { found, stale } if self.reads.take(1, Instant::now()) => {
@@ -556,7 +411,7 @@ impl Task {
                 "the switch has flows that cannot be decoded, or too many that are not weft's; replacing all flows"
             ),
             Note::Unreadable => tracing::debug!("replacing all flows again"),
-            Note::Applied { flows, groups } if self.bundles.take(1, Instant::now()) => {
+            Note::Applied { flows, groups } if self.is_bundle_logged() => {
                 tracing::info!(
                     flows_put = flows.0,
                     flows_removed = flows.1,
@@ -583,8 +438,6 @@ impl Task {
     }
 }
 
-/// Interval at which counters are read, in probe intervals.
-const COUNT_PROBES: u32 = 3;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time until an unreachable switch is logged as a warning. A new bridge needs a moment to listen,
 /// and each change on the node causes another attempt.
@@ -594,7 +447,6 @@ const BUNDLE_LINES: usize = 1_000;
 /// Time for a switch to update its cached flows after the session has withdrawn from DNS
 /// (`session/packets/dns.rs`). Until then, it still sends DNS queries.
 const LINGER: Duration = Duration::from_secs(1);
-const QUEUE_MAX: usize = 1024;
 /// Length of the queue to the switch from which answers to packet-ins are dropped.
 const ANSWERS_QUEUED: usize = 128;
 
@@ -602,7 +454,7 @@ const ANSWERS_QUEUED: usize = 128;
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use openflow_rs::Hello;
+    use openflow_rs::{Hello, Message};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{UnixListener, UnixStream};
     use tokio::sync::mpsc;
@@ -637,8 +489,8 @@ mod tests {
                 reports,
                 cancel: CancellationToken::new(),
             };
-            let mailbox = Mailbox::<Delivery>::new();
-            mailbox.leave(|delivery| {
+            let mailboxes = Mailboxes::default();
+            mailboxes.flows.leave(|delivery| {
                 delivery.bridge = Some("br".to_owned());
                 delivery.generation = Some(1);
             });
@@ -649,16 +501,7 @@ mod tests {
                 tls: None,
             };
             let task = tokio::spawn(
-                Box::new(Task::new(
-                    spec,
-                    mailbox,
-                    Mailbox::new(),
-                    Mailbox::new(),
-                    Mailbox::new(),
-                    Shared::default(),
-                    settings,
-                ))
-                .run(),
+                Box::new(Task::new(spec, mailboxes, Shared::default(), settings)).run(),
             );
             let (stream, _) = listener.accept().await.expect("a connection");
             Switch {

@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use weft_compiler::NodeName;
 use weft_compiler::internal::Uplinks;
 use weft_ovsdb::Event::{Changes, Snapshot};
+use weft_ovsdb::internal::vouch;
 use weft_ovsdb::{ConnectOptions, Connection, Monitor, Remote, TlsClient};
 use weft_untrusted::{Allowance, printable};
 
@@ -142,7 +143,12 @@ impl Task {
                     transaction = None;
                     ended(outcome, &mut monitor)
                 }
-                instructions = self.instructions.take() => self.instruct(instructions).await,
+                instructions = self.instructions.take() => {
+                    if let Some(answers) = instructions.switch_answers {
+                        vouch(connection, answers).await;
+                    }
+                    self.instruct(instructions).await
+                }
                 () = sleep_until(deadline) => vec![Event::Tick],
             };
             for event in events {

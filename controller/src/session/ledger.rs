@@ -127,8 +127,11 @@ where
     }
 
     /// Sets all layers. A key may be visible in only one, and then [`Ledger::want`] must not set
-    /// it.
-    pub(super) fn want_layers(&mut self, layers: &[Layer<V::Key, V>]) {
+    /// it. Returns false if the ledger has these versions already.
+    pub(super) fn want_layers(&mut self, layers: &[Layer<V::Key, V>]) -> bool {
+        if self.layers().eq(layers) {
+            return false;
+        }
         let replaced = self.layers.replace(layers);
         // The switch still has the entries that left a layer. They are listed as installed, so that
         // the next plan replaces or removes them.
@@ -137,6 +140,7 @@ where
             .keys
             .iter()
             .for_each(|key| self.desire_changed(key));
+        true
     }
 
     /// Lists entries as installed, unless another one is listed with their key.

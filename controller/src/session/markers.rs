@@ -31,8 +31,10 @@ pub(super) struct Markers {
     pub(super) own_flows: Digests,
     /// The same for groups.
     pub(super) own_groups: Digests,
-    /// True if the desired entries may have changed since [`Markers::update`].
-    pub(super) is_outdated: bool,
+    /// True if the desired flows may have changed since [`Markers::update`].
+    pub(super) have_flows_changed: bool,
+    /// The same for groups.
+    pub(super) have_groups_changed: bool,
     /// Fewest flows and groups of a switch with markers.
     pub(super) entries_min: usize,
     has_refused: bool,
@@ -45,7 +47,8 @@ impl Markers {
         Markers {
             own_flows: Digests::default(),
             own_groups: Digests::default(),
-            is_outdated: false,
+            have_flows_changed: false,
+            have_groups_changed: false,
             entries_min: ENTRIES_MIN,
             has_refused: false,
             wanted: Vec::new(),
@@ -59,7 +62,7 @@ impl Markers {
 
     /// Notes whether the switch has refused something on this connection.
     pub(super) fn set_refused(&mut self, has_refused: bool) {
-        self.is_outdated |= self.has_refused != has_refused;
+        self.have_flows_changed |= self.has_refused != has_refused;
         self.has_refused = has_refused;
     }
 
@@ -78,15 +81,27 @@ impl Markers {
         flows: &mut Ledger<CompiledFlow>,
         groups: &Ledger<CompiledGroup>,
     ) {
-        if !std::mem::take(&mut self.is_outdated) {
+        let of_flows = std::mem::take(&mut self.have_flows_changed);
+        let of_groups = std::mem::take(&mut self.have_groups_changed);
+        if !of_flows && !of_groups {
             return;
         }
         let entries = flows.counts().desired + groups.counts().desired;
         if self.has_refused || entries < self.entries_min + self.wanted.len() {
             return (self.wanted.drain(..)).for_each(|(key, _)| flows.want(&key, None));
         }
-        let summary = self.summary(flows, groups);
-        for (number, parts) in (0..).zip(summary.as_flattened().chunks(PARTS_EACH)) {
+        let is_first = self.wanted.is_empty();
+        if of_flows || is_first {
+            self.want(0, &sum(&self.own_flows, flows), flows);
+        }
+        if of_groups || is_first {
+            self.want(COUNT / 2, &sum(&self.own_groups, groups), flows);
+        }
+    }
+
+    /// Sets the markers of one kind of entries, which are numbered from `first`.
+    fn want(&mut self, first: usize, digests: &[Digest], flows: &mut Ledger<CompiledFlow>) {
+        for (number, parts) in (0..).skip(first).zip(digests.chunks(PARTS_EACH)) {
             let total = parts.iter().fold(Digest::default(), |all, it| all + *it);
             let before = self.wanted.get_mut(usize::from(number));
             if before.as_ref().is_some_and(|it| it.1 == total) {

@@ -732,7 +732,7 @@ spec:
               [ -z "$current" ] || datapath=
               ovs-vsctl --retry --timeout=300 \
                 set-ssl $PWD/weft/$name-key.pem $PWD/weft/$name-cert.pem $PWD/weft/$name-controllers-ca.pem \
-                -- set-manager "pssl:6640:$listen" \
+                -- --inactivity-probe=60000 set-manager "pssl:6640:$listen" \
                 -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
                   "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
               # A new CA affects only handshakes. So if one has left, all connections end. A crashed program may have left a socket behind.

@@ -8,7 +8,7 @@ use tokio_util::codec::Decoder;
 
 use super::{ConnectionError, IDLE_BUFFER, Receiver};
 use crate::framing::{self, FramingError};
-use crate::header::Header;
+use crate::header::{HEADER_LENGTH, Header};
 
 /// Splits a stream into messages.
 pub(super) struct Splitter;
@@ -22,6 +22,17 @@ impl Decoder for Splitter {
             *buffer = BytesMut::with_capacity(IDLE_BUFFER);
         }
         framing::split(buffer)
+    }
+}
+
+/// Returns whether a whole message has been read from the stream, and not yet received.
+#[must_use]
+pub fn has_message(receiver: &Receiver) -> bool {
+    match receiver.frames.read_buffer()[..] {
+        [_, _, high, low, _, _, _, _, ref body @ ..] => {
+            usize::from(u16::from_be_bytes([high, low])).saturating_sub(HEADER_LENGTH) <= body.len()
+        }
+        _ => false,
     }
 }
 
