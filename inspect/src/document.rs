@@ -192,7 +192,10 @@ impl Output {
         let mut widths = vec![0; headings.len()];
         for line in lines.iter().copied() {
             for (width, cell) in widths.iter_mut().zip(line) {
-                *width = (display_width(cell) + 2).max(*width);
+                // A pipe gets whole lists. One of them must not pad all other lines to its length.
+                let own = Some(display_width(cell) + 2);
+                let own = own.filter(|it| *it <= COLUMN_MAX || self.layout.width.is_some());
+                *width = own.unwrap_or(0).max(*width);
             }
         }
         if self
@@ -202,7 +205,7 @@ impl Output {
         {
             for line in lines {
                 let pad = |(cell, width): (&String, &usize)| {
-                    cell.clone() + &" ".repeat(width - display_width(cell))
+                    cell.clone() + &" ".repeat(width.saturating_sub(display_width(cell)).max(2))
                 };
                 self.line(&line.iter().zip(&widths).map(pad).collect::<String>());
             }
@@ -270,6 +273,9 @@ const WORD_MAX: usize = 70;
 /// Length of a sentence in a terminal, in characters.
 const TEXT_MAX: usize = 2_000;
 
+/// Widest cell that the other cells of its column are aligned with, in columns of a terminal.
+const COLUMN_MAX: usize = 200;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -294,6 +300,14 @@ mod tests {
             "from: {namespace}/\n    {one}\n  to: {namespace}/\n    {other}\n  rule: denied\n"
         );
         assert_eq!(text(&[[&from, &to, "denied"]], Some(80)), expected);
+    }
+
+    #[test]
+    fn a_very_long_cell_in_a_pipe_lengthens_only_its_own_line() {
+        let long = "a, ".repeat(1_000) + "b";
+        let expected = format!("FROM  TO  RULE\n{long}  x   denied\nc     y   denied\n");
+        let rows = [[&*long, "x", "denied"], ["c", "y", "denied"]];
+        assert_eq!(text(&rows, None), expected);
     }
 
     #[test]
