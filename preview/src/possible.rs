@@ -141,8 +141,12 @@ impl<'a> Possible<'a> {
                     visit(end, Receiver::End(domain), Receiver::End(domain));
                 }
             }
-            for peer in self.peers.iter().copied() {
-                let other = Receiver::End(peer);
+        }
+        // The changed ends are the inner loop, because they are few, and stay in the processor's cache.
+        for peer in self.peers.iter().copied() {
+            let other = Receiver::End(peer);
+            let is_changed = self.changed.contains(&other);
+            for changed in self.changed.iter().copied() {
                 match changed {
                     Receiver::Front(front) => {
                         let is_external = ends.fronts[front].id.way != Way::ClusterAddress;
@@ -159,7 +163,7 @@ impl<'a> Possible<'a> {
                     Receiver::End(end) if ends.are_local(end, peer) => {}
                     Receiver::End(end) => {
                         visit(end, other, other);
-                        if !self.changed.contains(&other) {
+                        if !is_changed {
                             visit(peer, changed, changed);
                         }
                     }
