@@ -1,4 +1,5 @@
-//! Whether the controller's limit of memory suffices for the cluster.
+//! Whether the controller's limit of memory suffices for the cluster, and whether its request keeps
+//! it off nodes that are too small.
 //!
 //! The estimate leaves room above the measurements in `docs/performance`, where each pod brings its
 //! share of Services and policies. It is for a replica that owns all nodes, as one does after the
@@ -7,48 +8,84 @@
 use serde_json::Value;
 use weft_inspect::internal::{Report, count};
 
-use super::cluster::{Cluster, items, text};
+use super::cluster::{Cluster, is_linux, items, text};
 use super::values::Values;
 use crate::kubectl::NAMESPACE;
 
 pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
-    let Some(limit) = limit(cluster, values) else {
-        return;
-    };
-    let Some(bytes) = bytes_of(&limit) else {
-        let finding = format!("The controller's limit of memory, {limit:?}, is not a quantity.");
-        return report.problem(&finding, &["Write one such as 6Gi."]);
-    };
     let (pods, nodes) = (cluster.pod_count, cluster.nodes.len());
-    let needed = pods as f64 * POD_BYTES + nodes as f64 * NODE_BYTES;
-    if needed <= bytes {
-        return;
+    let needed = OWN_BYTES + pods as f64 * POD_BYTES + nodes as f64 * NODE_BYTES;
+    let (pods, nodes, about) = (count(pods, "pod"), count(nodes, "node"), needed / MIB);
+    let need = format!("A controller needs about {about:.0} MiB for {pods} on {nodes}");
+    let too_small = cluster.nodes_that(|node| {
+        let allocatable = bytes_of(text(node, "/status/allocatable/memory"));
+        is_linux(node) && allocatable.is_some_and(|it| it < needed)
+    });
+    for bound in [LIMIT, REQUEST] {
+        let Some(quantity) = bound.quantity(cluster, values) else {
+            continue;
+        };
+        let name = bound.name;
+        let finding = match (bytes_of(&quantity), &too_small) {
+            (None, _) => {
+                let finding =
+                    format!("The controller's {name} of memory, {quantity:?}, is not a quantity.");
+                report.problem(&finding, &["Write one such as 6Gi."]);
+                continue;
+            }
+            (Some(bytes), _) if needed <= bytes => continue,
+            _ if bound == LIMIT => format!("{need}, and its limit is {quantity}."),
+            (_, Some(nodes)) => {
+                format!("{need}, and its request of {quantity} lets it run on {nodes}, with less.")
+            }
+            // A request only guides the scheduler, and every node has room.
+            (_, None) => continue,
+        };
+        report.warning(&finding, &[&bound.remedy(cluster, needed)]);
     }
-    let (pods, nodes) = (count(pods, "pod"), count(nodes, "node"));
-    let (about, advised) = (needed / MIB, (needed * RESERVE / MIB / 1024.0).ceil());
-    let remedy = match cluster.controller.is_null() {
-        true => format!("Install with Helm, and add --set {VALUE}={advised}Gi."),
-        false => format!(
-            "Run kubectl set resources deployment -n {NAMESPACE} weft --limits=memory={advised}Gi. With Helm, set {VALUE}."
-        ),
-    };
-    report.warning(
-        &format!("A controller needs about {about:.0} MiB for {pods} on {nodes}, and its limit is {limit}."),
-        &[&remedy],
-    );
 }
 
-/// Returns the limit that the controller has after the installation. `None` if it has none.
-fn limit(cluster: &Cluster, values: &Values) -> Option<String> {
-    if let Some(given) = values.get(VALUE) {
-        return Some(given).filter(|it| it != "null");
+/// The limit or the request of the controller's memory.
+#[derive(PartialEq)]
+struct Bound {
+    name: &'static str,
+    /// Its value in the manifest.
+    default: &'static str,
+}
+
+impl Bound {
+    /// Returns the quantity that the controller has after the installation. `None` if it has none.
+    fn quantity(&self, cluster: &Cluster, values: &Values) -> Option<String> {
+        if let Some(given) = values.get(&self.value()) {
+            return Some(given).filter(|it| it != "null");
+        }
+        if cluster.controller.is_null() {
+            return Some(self.default.to_owned());
+        }
+        let container = items(&cluster.controller, "/spec/template/spec/containers").first()?;
+        let quantity = text(container, &format!("/resources/{}s/memory", self.name));
+        (!quantity.is_empty()).then(|| quantity.to_owned())
     }
-    if cluster.controller.is_null() {
-        return Some(DEFAULT_LIMIT.to_owned());
+
+    fn remedy(&self, cluster: &Cluster, needed: f64) -> String {
+        let (name, value) = (self.name, self.value());
+        // A request above the limit is refused, so only the limit gets a reserve.
+        let advised = match *self == LIMIT {
+            true => format!("{}Gi", (needed * RESERVE / MIB / 1024.0).ceil()),
+            false => format!("{}Mi", (needed / MIB).ceil()),
+        };
+        match cluster.controller.is_null() {
+            true => format!("Install with Helm, and add --set {value}={advised}."),
+            false => format!(
+                "Run kubectl set resources deployment -n {NAMESPACE} weft --{name}s=memory={advised}. With Helm, set {value}."
+            ),
+        }
     }
-    let container = items(&cluster.controller, "/spec/template/spec/containers").first()?;
-    let limit = text(container, "/resources/limits/memory");
-    (!limit.is_empty()).then(|| limit.to_owned())
+
+    /// Returns its name among the values of the chart.
+    fn value(&self) -> String {
+        format!("controller.resources.{}s.memory", self.name)
+    }
 }
 
 /// Reads a quantity of Kubernetes, such as `4Gi`, `1.5G` or `4e9`.
@@ -75,11 +112,22 @@ pub(super) fn length_of(list: &Value) -> usize {
         .saturating_add(remaining.unwrap_or(0))
 }
 
-const VALUE: &str = "controller.resources.limits.memory";
+const LIMIT: Bound = Bound {
+    name: "limit",
+    default: DEFAULT_LIMIT,
+};
+const REQUEST: Bound = Bound {
+    name: "request",
+    default: DEFAULT_REQUEST,
+};
 /// The limit in the manifest. A test compares them.
 pub(super) const DEFAULT_LIMIT: &str = "5Gi";
-const POD_BYTES: f64 = 25.0 * 1024.0;
-const NODE_BYTES: f64 = 80.0 * 1024.0;
+/// The same for the request.
+pub(super) const DEFAULT_REQUEST: &str = "64Mi";
+/// Bytes of a controller without pods and nodes.
+const OWN_BYTES: f64 = 64.0 * MIB;
+const POD_BYTES: f64 = 21.0 * 1024.0;
+const NODE_BYTES: f64 = 110.0 * 1024.0;
 const MIB: f64 = 1024.0 * 1024.0;
 /// Factor for the advised limit, so that the cluster can grow.
 const RESERVE: f64 = 1.25;

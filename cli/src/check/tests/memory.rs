@@ -4,7 +4,7 @@ use serde_json::json;
 use weft_inspect::document::Layout;
 
 use super::super::cluster::Cluster;
-use super::super::memory::{DEFAULT_LIMIT, length_of};
+use super::super::memory::{DEFAULT_LIMIT, DEFAULT_REQUEST, length_of};
 use super::{Change, answer};
 
 fn install(cluster: &mut Cluster, limits: serde_json::Value) {
@@ -49,9 +49,34 @@ fn a_cluster_that_needs_more_than_the_limit_gets_a_larger_one() {
 }
 
 #[test]
-fn the_default_limit_is_that_of_the_manifest() {
+fn a_request_is_reported_only_if_it_lets_the_controller_run_on_too_small_a_node() {
+    fn with(cluster: &mut Cluster, allocatable: &str) {
+        cluster.pod_count = 150_000;
+        cluster.nodes[1]["status"]["allocatable"] = json!({"memory": allocatable});
+    }
+    let (small, large): (Change, Change) = (|it| with(it, "2000000Ki"), |it| with(it, "8Gi"));
+    let value = "controller.resources.requests.memory";
+    for (change, request, is_reported) in
+        [(small, "", true), (small, "4Gi", false), (large, "", false)]
+    {
+        let text = answer(change, &format!("{value}={request}")).text(Layout::default());
+        let parts = [
+            "of 64Mi lets it run on".to_owned(),
+            format!("add --set {value}=3141Mi"),
+        ];
+        assert_eq!(
+            parts.map(|it| text.contains(&it)),
+            [is_reported; 2],
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn the_default_limit_and_request_are_those_of_the_manifest() {
     let manifest = include_str!("../../../../manifests/base/controller.yaml");
     assert!(manifest.contains(&format!("limits: {{memory: {DEFAULT_LIMIT}}}")));
+    assert!(manifest.contains(&format!("m, memory: {DEFAULT_REQUEST}}}")));
 }
 
 #[test]
