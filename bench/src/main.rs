@@ -26,6 +26,7 @@ mod gateway_port;
 mod guards;
 mod inputs;
 mod inspect;
+mod largest;
 mod live_migration;
 mod machine;
 mod network;
@@ -164,6 +165,8 @@ enum Measurement {
     Routes,
     /// A gateway with 1,000 egress addresses that up to 1,000 nodes watch; needs root
     Watchers,
+    /// A switch with the flows for 5,000 nodes and 10,000 Services; needs root
+    Largest,
     /// strongSwan on a node with 1,000 peers: processor time and memory; needs root
     Peers,
     /// Throughput in Geneve, in VXLAN, without encapsulation and with encryption; needs root
@@ -205,6 +208,9 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Watchers] => {
                     watchers::measure(weft, &mut report).await
                 }
+                None if arguments.only == [Measurement::Largest] => {
+                    largest::measure(weft, &mut report).await
+                }
                 None if arguments.only == [Measurement::Peers] => peers::measure(&mut report).await,
                 None if arguments.only == [Measurement::Record] => {
                     record::measure(weft, arguments.rounds.min(RECORD_TURNS), &mut report).await
@@ -227,6 +233,7 @@ fn main() -> Result<ExitCode> {
         (Measurement::LiveMigration, "live-migration"),
         (Measurement::Routes, "routes"),
         (Measurement::Watchers, "watchers"),
+        (Measurement::Largest, "largest"),
         (Measurement::Peers, "peers"),
     ];
     for (measurement, name) in with_packets {

@@ -1,9 +1,20 @@
 //! Processor time and memory of processes, from /proc (proc_pid_stat(5), proc_pid_status(5)).
 
 use std::fs::read_to_string;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+
+/// The process of the program that listens on a unix socket.
+pub(crate) async fn behind(socket: &Path) -> Result<u32> {
+    let socket = tokio::net::UnixStream::connect(socket).await?;
+    Ok(socket
+        .peer_cred()?
+        .pid()
+        .context("no process")?
+        .try_into()?)
+}
 
 /// Processor time of a process so far, with all its threads.
 pub(crate) fn cpu(pid: u32) -> Result<Duration> {

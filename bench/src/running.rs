@@ -19,7 +19,7 @@ use weft_schema::nb;
 /// See the [module](self). Dropping it kills weft.
 pub(crate) struct Running {
     kubelet: Kubelet,
-    _process: Child,
+    process: Child,
 }
 
 impl Running {
@@ -72,7 +72,7 @@ impl Running {
         });
         Ok(Running {
             kubelet: Kubelet::start(Arc::clone(fabric), nb, Arc::new(move |_| ports.to_vec())),
-            _process: process,
+            process,
         })
     }
 
@@ -80,6 +80,11 @@ impl Running {
     pub(crate) async fn pods(&self, count: usize) -> Result<Vec<Arc<Pod>>> {
         let are_all = |pods: &_| running(pods).len() == count;
         self.kubelet.wait(PATIENCE, are_all).await
+    }
+
+    /// Kills weft. The switches keep their flows.
+    pub(crate) async fn end_weft(&mut self) -> Result<()> {
+        Ok(self.process.kill().await?)
     }
 
     /// Removes the pods.

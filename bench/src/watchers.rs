@@ -159,12 +159,10 @@ impl Played {
 
 /// Describes the work of a switch during [`PERIOD`].
 async fn load(node: &Node) -> Result<String> {
-    let socket = tokio::net::UnixStream::connect(node.openflow()).await?;
-    let pid = socket.peer_cred()?.pid().context("no process")?;
-    drop(socket);
-    let (flows, before) = (flows(node).await?.len(), process::cpu(pid.try_into()?)?);
+    let pid = process::behind(&node.openflow()).await?;
+    let (flows, before) = (flows(node).await?.len(), process::cpu(pid)?);
     tokio::time::sleep(PERIOD).await;
-    let cpu = process::cpu(pid.try_into()?)?.saturating_sub(before);
+    let cpu = process::cpu(pid)?.saturating_sub(before);
     Ok(format!(
         "{flows} flows, {:.3} cores",
         cpu.div_duration_f64(PERIOD)
