@@ -142,7 +142,7 @@ impl<'a> Possible<'a> {
                 }
             }
         }
-        // The changed ends are the inner loop, because they are few, and stay in the processor's cache.
+        // The changed ends are the inner loop: they are few, and stay in the processor's cache.
         for peer in self.peers.iter().copied() {
             let other = Receiver::End(peer);
             let is_changed = self.changed.contains(&other);

@@ -100,7 +100,7 @@ impl Task {
             (talk.turn).update(self.session.need(), self.session.has_finished_turn());
             self.lingers
                 .store(self.session.attends(), Ordering::Relaxed);
-            // Most answers are several messages. With nothing to write, the others can wait for them.
+            // Most answers are several messages. With nothing to write, the others can wait.
             let wake = if unread_at.is_none() && has_message(&talk.receiver) {
                 Wake::Received(receive_undecoded(&mut talk.receiver).await)
             } else {
