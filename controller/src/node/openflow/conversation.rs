@@ -191,7 +191,7 @@ impl Task {
     /// Passes a message to the counters, the taps or the session.
     async fn receive(&mut self, header: Header, bytes: Bytes, talk: &mut Conversation) -> Verdict {
         let Header { xid, length, .. } = header;
-        // A switch may send faster than this task reads. Then it would never wait, and others would.
+        // If a switch sends faster than this task reads, it would never wait, and others would.
         tokio::task::yield_now().await;
         talk.turn.note_transfer(length.into());
         if talk.counters.take_flows(xid, &bytes) {
