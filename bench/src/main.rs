@@ -58,6 +58,11 @@ use weft_fabric::sandbox;
 use crate::report::Report;
 use crate::size::Size;
 
+/// The allocator of `weft`, for the measurements that run its parts in this process.
+#[cfg(not(test))]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Measures weft on this machine.
 #[derive(Debug, Parser)]
 #[command(
