@@ -16,7 +16,7 @@ use weft_fabric::pod::Pod;
 use weft_fabric::probe::{Family, ask};
 use weft_fabric::responder::Transport;
 
-use crate::report::Report;
+use crate::report::{Report, median};
 use crate::running::{PATIENCE, Running};
 
 /// Measures the connections. Must run in a sandbox.
@@ -63,10 +63,7 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
                 });
             }
         }
-        let rates = rates.map(|mut rates| {
-            rates.sort_by(f64::total_cmp);
-            rates[rates.len() / 2]
-        });
+        let rates = rates.map(median);
         for ((name, ..), rate) in ways.iter().zip(rates) {
             let share = rate / rates[0] * 100.0;
             report.line(

@@ -16,8 +16,8 @@ use weft_fabric::switch::{flows, groups};
 
 use crate::connections::{await_answer, connections};
 use crate::process;
-use crate::report::Report;
-use crate::running::{PATIENCE, Running};
+use crate::report::{Report, median};
+use crate::running::{PATIENCE, Running, flow_count};
 
 /// Measures the switch of the first node in both clusters.
 pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
@@ -51,7 +51,8 @@ async fn measure_among(
     manifests.extend((1..services).map(|it| service(it, it % apps)));
     let options = ["--hosts", "--cluster-cidr=10.128.0.0/10"];
     let mut running = Running::with_nodes(weft, fabric, &file, &manifests, &options, None)?;
-    let pods = running.pods(usize::try_from(OWN_PODS + 1)?).await?;
+    let pods = usize::try_from(OWN_PODS + 1)?;
+    let pods = running.pods_within(START_PATIENCE, pods).await?;
     let client = pods.iter().find(|it| it.name() == "default/own0");
     let (client, target) = (client.context("no client")?, SERVICE.parse()?);
     await_answer(client, target).await?;
@@ -61,6 +62,7 @@ async fn measure_among(
     ensure!(counts[1] >= usize::try_from(services)?, "{counts:?}");
     report.line("flows and groups", format_args!("{counts:?}"))?;
     let (elapsed, cpu, pid) = refill(node, counts[0]).await?;
+    fabric.restore_underlay(node).await?;
     let [elapsed, cpu] = [elapsed, cpu].map(|it| it.as_secs_f64());
     report.line(
         "from the switch's start to its flows",
@@ -73,10 +75,9 @@ async fn measure_among(
     for _ in 0..TURNS {
         rates.push(connections(client, target).await);
     }
-    rates.sort_by(f64::total_cmp);
     report.line(
         "connections through a Service",
-        format_args!("{:.0} a second", rates[TURNS / 2]),
+        format_args!("{:.0} a second", median(rates)),
     )?;
     let (resident, _) = process::memory_kib(pid)?;
     report.line("resident memory", format_args!("{} MiB", resident / 1024))?;
@@ -93,8 +94,7 @@ async fn refill(node: &Node, flows: usize) -> Result<(Duration, Duration, u32)> 
     let mut ticks = tokio::time::interval(POLL);
     loop {
         let text = node.ofctl(&["dump-aggregate", "%"]).await?;
-        let count = text.rsplit_once("flow_count=").context("no count")?.1;
-        if count.trim().parse::<usize>()? >= flows {
+        if flow_count(&text)? >= u64::try_from(flows)? {
             let (elapsed, pid) = (began.elapsed(), process::behind(&node.openflow()).await?);
             return Ok((elapsed, process::cpu(pid)?, pid));
         }
@@ -152,5 +152,7 @@ const SERVICE: &str = "10.96.0.80:80";
 const OWN_PODS: u32 = 30;
 /// Pods behind each Service.
 const ENDPOINTS: u32 = 5;
+/// weft reads and compiles the large cluster first. A virtual machine needs minutes for that.
+const START_PATIENCE: Duration = Duration::from_secs(600);
 const TURNS: usize = 5;
 const POLL: Duration = Duration::from_millis(50);

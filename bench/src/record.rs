@@ -19,7 +19,7 @@ use weft_schema::internal::RECORD;
 use weft_schema::nb::NbGlobal;
 
 use crate::connections::{await_answer, connections};
-use crate::report::Report;
+use crate::report::{Report, median};
 use crate::running::{PATIENCE, Running, northbound};
 
 /// Measures each of the four combinations in this many turns, and reports the medians.
@@ -133,11 +133,6 @@ async fn sweep(from: &Pod, to: IpAddr, sent: &mut u32) -> Result<()> {
         *sent += 1;
     }
     Ok(())
-}
-
-fn median(mut rates: Vec<f64>) -> f64 {
-    rates.sort_by(f64::total_cmp);
-    rates[rates.len() / 2]
 }
 
 const MANIFESTS: &str = "\

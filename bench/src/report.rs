@@ -56,6 +56,14 @@ pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     sorted.get(index).copied().unwrap_or_default()
 }
 
+/// Returns the middle value, or the mean of the two in the middle. Not a number if there is none.
+pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
+    let mut values = Vec::from_iter(values);
+    values.sort_by(f64::total_cmp);
+    let upper = values.get(values.len() / 2);
+    upper.map_or(f64::NAN, |it| it.midpoint(values[(values.len() - 1) / 2]))
+}
+
 /// Formats a time in milliseconds.
 pub(crate) fn milliseconds(time: Duration) -> String {
     format!("{:.2} ms", time.as_secs_f64() * 1000.0)

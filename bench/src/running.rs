@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use tokio::process::{Child, Command};
 use weft_cni::netns::Netns;
 use weft_fabric::fabric::Fabric;
@@ -78,8 +78,13 @@ impl Running {
 
     /// Waits until this many pods run, and returns them.
     pub(crate) async fn pods(&self, count: usize) -> Result<Vec<Arc<Pod>>> {
+        self.pods_within(PATIENCE, count).await
+    }
+
+    /// Like [`Running::pods`], with another limit for the wait.
+    pub(crate) async fn pods_within(&self, time: Duration, count: usize) -> Result<Vec<Arc<Pod>>> {
         let are_all = |pods: &_| running(pods).len() == count;
-        self.kubelet.wait(PATIENCE, are_all).await
+        self.kubelet.wait(time, are_all).await
     }
 
     /// Kills weft. The switches keep their flows.
@@ -101,6 +106,13 @@ pub(crate) fn northbound() -> Result<Connection> {
         nb::DATABASE,
         ConnectOptions::default(),
     ))
+}
+
+/// Returns the number of flows in the output of `ovs-ofctl dump-aggregate`.
+pub(crate) fn flow_count(text: &str) -> Result<u64> {
+    let count = text.split_once("flow_count=");
+    let count = count.and_then(|(_, rest)| rest.trim().parse().ok());
+    count.with_context(|| format!("ovs-ofctl has printed no flow count: {text}"))
 }
 
 /// Replaces the file of manifests with this name.

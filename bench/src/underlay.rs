@@ -20,7 +20,7 @@ use weft_fabric::sandbox;
 use weft_schema::internal::settings::Encapsulation;
 
 use crate::ovn::load;
-use crate::report::Report;
+use crate::report::{Report, median};
 use crate::running::{PATIENCE, Running};
 
 /// How packets cross nodes.
@@ -101,9 +101,8 @@ pub(crate) async fn measure(weft: &Path, way: Way) -> Result<()> {
     for _ in 0..TURNS {
         rates.push(client.run(|| load::throughput(server, TURN))??);
     }
-    rates.sort_by(f64::total_cmp);
     let round_trip = client.run(|| load::round_trip(server, TURN / 2))??;
-    let figures = (rates[TURNS / 2], round_trip);
+    let figures = (median(rates), round_trip);
     Ok(serde_json::to_writer(std::io::stdout(), &figures)?)
 }
 

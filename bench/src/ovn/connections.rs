@@ -32,7 +32,7 @@ use weft_fabric::sandbox;
 
 use super::load::{self, CLIENTS};
 use super::system::{Chassis, ControlPlane, System, output};
-use crate::report::Report;
+use crate::report::{Report, median};
 
 /// Options of the measurement `ovn`.
 #[derive(Debug, Args)]
@@ -105,15 +105,10 @@ pub(crate) async fn compare(weft: &Path, options: &Options, report: &mut Report)
             Subject::Nat => "plain switch with NAT",
             Subject::Plain => "plain switch",
         };
-        let sorted = |figure: &dyn Fn(&Turn) -> f64| {
-            let mut values: Vec<f64> = turns.iter().map(figure).collect();
-            values.sort_by(f64::total_cmp);
-            values
-        };
-        let median = |figure: &dyn Fn(&Turn) -> f64| sorted(figure)[turns.len() / 2];
+        let median = |figure: &dyn Fn(&Turn) -> f64| median(turns.iter().map(figure));
         for (number, series) in ["first", "next"].into_iter().enumerate() {
             let rate = |turn: &Turn| turn.series[number].per_second;
-            let (rate, rates) = (median(&rate), sorted(&rate));
+            let (rate, rates) = (median(&rate), Vec::from_iter(turns.iter().map(rate)));
             let upcalls = median(&|turn| turn.series[number].upcalls_each);
             let flows = median(&|turn| turn.series[number].datapath_flows as f64);
             let lost: u32 = turns.iter().map(|it| it.series[number].unanswered).sum();

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::workload::Workload;
 use crate::picture::number;
+use crate::report::median;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Results {
@@ -122,9 +123,9 @@ impl Results {
         let values: Vec<(f64, f64)> = self.pairs_of(workload).filter_map(both).collect();
         let ratios = values.iter().filter(|it| it.0 > 0.0).map(|it| it.1 / it.0);
         let spread = ratios.clone().reduce(f64::min).zip(ratios.reduce(f64::max));
-        Some(Comparison {
-            weft: median(values.iter().map(|it| it.0).collect())?,
-            ovn: median(values.iter().map(|it| it.1).collect())?,
+        (!values.is_empty()).then(|| Comparison {
+            weft: median(values.iter().map(|it| it.0)),
+            ovn: median(values.iter().map(|it| it.1)),
             spread: spread.filter(|_| values.len() > 1),
         })
     }
@@ -213,12 +214,6 @@ fn cells(comparison: &Comparison, target: Option<f64>) -> [String; 5] {
 
 fn line(label: &str, [weft, ovn, ratio, spread, target]: [String; 5]) -> String {
     format!("| {label:<43} | {weft:>7} | {ovn:>7} | {ratio:>5} | {spread:>12} | {target:>10} |\n")
-}
-
-fn median(mut values: Vec<f64>) -> Option<f64> {
-    values.sort_by(f64::total_cmp);
-    let upper = values.get(values.len() / 2)?;
-    Some(upper.midpoint(values[(values.len() - 1) / 2]))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use weft_schema::{RowId, Table as _, keys};
 
 use super::system::{Chassis, output};
 use crate::network;
+use crate::running::flow_count;
 
 /// A real Open vSwitch with a dummy datapath.
 pub(super) struct Switch {
@@ -106,10 +107,7 @@ impl Switch {
         let socket = self.node.ovsdb().with_file_name("br-int.mgmt");
         let bridge = format!("unix:{}", socket.display());
         let words = ["--timeout=120", "-OOpenFlow15", "dump-aggregate", &bridge];
-        let text = block_in_place(|| output("ovs-ofctl", &words))?;
-        let count = text.split_once("flow_count=");
-        let count = count.and_then(|(_, rest)| rest.trim().parse().ok());
-        count.with_context(|| format!("ovs-ofctl has printed no flow count: {text}"))
+        flow_count(&block_in_place(|| output("ovs-ofctl", &words))?)
     }
 
     fn note(&mut self, row: &Row) {
