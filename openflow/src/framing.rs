@@ -60,13 +60,18 @@ impl Received {
     }
 }
 
+/// Decodes the header at the start of a buffer. `None` if it is incomplete.
+pub(crate) fn first_header(buffer: &[u8]) -> Result<Option<Header>, FramingError> {
+    let decode = |start| Header::decode(&mut Reader::new("message", start));
+    let header = buffer.get(..HEADER_LENGTH).map(decode);
+    header.transpose().map_err(FramingError::Header)
+}
+
 /// Like [`Received::split_from`], but decodes only the header.
 pub(crate) fn split(buffer: &mut BytesMut) -> Result<Option<(Header, Bytes)>, FramingError> {
-    let Some(start) = buffer.get(..HEADER_LENGTH) else {
+    let Some(header) = first_header(buffer)? else {
         return Ok(None);
     };
-    let header =
-        Header::decode(&mut Reader::new("message", start)).map_err(FramingError::Header)?;
     let length = usize::from(header.length);
     if buffer.len() < length {
         buffer.reserve(length.saturating_sub(buffer.len()));

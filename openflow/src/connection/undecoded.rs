@@ -8,7 +8,7 @@ use tokio_util::codec::Decoder;
 
 use super::{ConnectionError, IDLE_BUFFER, Receiver};
 use crate::framing::{self, FramingError};
-use crate::header::{HEADER_LENGTH, Header};
+use crate::header::Header;
 
 /// Splits a stream into messages.
 pub(super) struct Splitter;
@@ -28,12 +28,8 @@ impl Decoder for Splitter {
 /// Returns whether a whole message has been read from the stream, and not yet received.
 #[must_use]
 pub fn has_message(receiver: &Receiver) -> bool {
-    match receiver.frames.read_buffer()[..] {
-        [_, _, high, low, _, _, _, _, ref body @ ..] => {
-            usize::from(u16::from_be_bytes([high, low])).saturating_sub(HEADER_LENGTH) <= body.len()
-        }
-        _ => false,
-    }
+    let buffer = receiver.frames.read_buffer();
+    matches!(framing::first_header(buffer), Ok(Some(it)) if usize::from(it.length) <= buffer.len())
 }
 
 /// Like [`Receiver::receive`], but returns the header and all bytes of the message.
