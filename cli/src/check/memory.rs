@@ -21,11 +21,11 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
         let allocatable = bytes_of(text(node, "/status/allocatable/memory"));
         is_linux(node) && allocatable.is_some_and(|it| it < needed)
     });
-    for bound in [LIMIT, REQUEST] {
+    for bound in [Bound::Limit, Bound::Request] {
         let Some(quantity) = bound.quantity(cluster, values) else {
             continue;
         };
-        let name = bound.name;
+        let name = bound.name();
         let finding = match (bytes_of(&quantity), &too_small) {
             (None, _) => {
                 let finding =
@@ -34,7 +34,7 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
                 continue;
             }
             (Some(bytes), _) if needed <= bytes => continue,
-            _ if bound == LIMIT => format!("{need}, and its limit is {quantity}."),
+            _ if bound == Bound::Limit => format!("{need}, and its limit is {quantity}."),
             (_, Some(nodes)) => {
                 format!("{need}, and its request of {quantity} lets it run on {nodes}, with less.")
             }
@@ -46,33 +46,42 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
 }
 
 /// The limit or the request of the controller's memory.
-#[derive(PartialEq)]
-struct Bound {
-    name: &'static str,
-    /// Its value in the manifest.
-    default: &'static str,
+#[derive(Clone, Copy, PartialEq)]
+enum Bound {
+    Limit,
+    Request,
 }
 
 impl Bound {
+    fn name(self) -> &'static str {
+        match self {
+            Bound::Limit => "limit",
+            Bound::Request => "request",
+        }
+    }
+
     /// Returns the quantity that the controller has after the installation. `None` if it has none.
-    fn quantity(&self, cluster: &Cluster, values: &Values) -> Option<String> {
+    fn quantity(self, cluster: &Cluster, values: &Values) -> Option<String> {
         if let Some(given) = values.get(&self.value()) {
             return Some(given).filter(|it| it != "null");
         }
         if cluster.controller.is_null() {
-            return Some(self.default.to_owned());
+            return Some(match self {
+                Bound::Limit => DEFAULT_LIMIT.to_owned(),
+                Bound::Request => DEFAULT_REQUEST.to_owned(),
+            });
         }
         let container = items(&cluster.controller, "/spec/template/spec/containers").first()?;
-        let quantity = text(container, &format!("/resources/{}s/memory", self.name));
+        let quantity = text(container, &format!("/resources/{}s/memory", self.name()));
         (!quantity.is_empty()).then(|| quantity.to_owned())
     }
 
-    fn remedy(&self, cluster: &Cluster, needed: f64) -> String {
-        let (name, value) = (self.name, self.value());
+    fn remedy(self, cluster: &Cluster, needed: f64) -> String {
+        let (name, value) = (self.name(), self.value());
         // A request above the limit is refused, so only the limit gets a reserve.
-        let advised = match *self == LIMIT {
-            true => format!("{}Gi", (needed * RESERVE / MIB / 1024.0).ceil()),
-            false => format!("{}Mi", (needed / MIB).ceil()),
+        let advised = match self {
+            Bound::Limit => format!("{}Gi", (needed * RESERVE / MIB / 1024.0).ceil()),
+            Bound::Request => format!("{}Mi", (needed / MIB).ceil()),
         };
         match cluster.controller.is_null() {
             true => format!("Install with Helm, and add --set {value}={advised}."),
@@ -83,8 +92,8 @@ impl Bound {
     }
 
     /// Returns its name among the values of the chart.
-    fn value(&self) -> String {
-        format!("controller.resources.{}s.memory", self.name)
+    fn value(self) -> String {
+        format!("controller.resources.{}s.memory", self.name())
     }
 }
 
@@ -112,14 +121,6 @@ pub(super) fn length_of(list: &Value) -> usize {
         .saturating_add(remaining.unwrap_or(0))
 }
 
-const LIMIT: Bound = Bound {
-    name: "limit",
-    default: DEFAULT_LIMIT,
-};
-const REQUEST: Bound = Bound {
-    name: "request",
-    default: DEFAULT_REQUEST,
-};
 /// The limit in the manifest. A test compares them.
 pub(super) const DEFAULT_LIMIT: &str = "5Gi";
 /// The same for the request.
