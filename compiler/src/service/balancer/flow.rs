@@ -85,6 +85,7 @@ pub(crate) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
     let Some(number) = set_number(reader, set) else {
         return;
     };
+    compile_common(draft);
     let scope = nodes_of(&[set]);
     let mut add = draft.flows(EVERY_SWITCH, &scope);
     // A packet to a hairpin address is an endpoint's reply to itself.
@@ -93,9 +94,11 @@ pub(crate) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
         let reply = SET.is(number) & destined_to(address);
         add(stage, priority::TO_HAIRPIN, reply, turn_back(address));
     }
-    drop(add);
-    // The other flows are the same for all sets, and so share one layer. If each set's layer had
-    // them, every node with two sets would store a copy.
+}
+
+/// Adds the flows that are the same for all sets. They share one layer: if each set's layer had
+/// them, every node with two sets would store a copy.
+fn compile_common(draft: &mut Draft) {
     let scope = nodes_of(&[ANY_SET]);
     track_requests(draft, &scope);
     answer::compile(draft, &scope);
