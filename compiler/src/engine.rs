@@ -41,7 +41,6 @@ mod cell_set;
 mod cells;
 mod column;
 mod index;
-mod members;
 mod reader;
 
 use std::collections::BTreeMap;
@@ -49,13 +48,13 @@ use std::fmt::Debug;
 use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
+use weft_schema::internal::SmallMap;
 
 use absent::Absent;
 use cells::{Cells, Edges};
 use index::{Index, KeyHash};
 
 pub(crate) use column::{Column, Typed};
-pub(crate) use members::Members;
 pub(crate) use reader::Reader;
 
 /// Identifies a cell for as long as it exists.
@@ -193,7 +192,7 @@ pub(crate) struct Engine<P: Program> {
     lowest: usize,
     /// The members that this run has added or removed, by relation, each with its [`Tally::since`]
     /// before the run. `None` if it was no member then.
-    touched_members: FxHashMap<CellId, Members<P::Member, Option<u32>>>,
+    touched_members: FxHashMap<CellId, SmallMap<P::Member, Option<u32>>>,
     /// Number of the current run.
     now: u32,
     diagnostics: BTreeMap<P::Diagnostic, usize>,
@@ -289,9 +288,9 @@ impl<P: Program> Engine<P> {
     }
 
     /// The members of a relation, as of the last run.
-    pub(crate) fn members(&self, key: &P::Key) -> &Members<P::Member, Tally> {
+    pub(crate) fn members(&self, key: &P::Key) -> &SmallMap<P::Member, Tally> {
         let id = self.index.find(&self.cells, key);
-        id.map_or(Members::NONE, |id| self.cells.members(id))
+        id.map_or(SmallMap::NONE, |id| self.cells.members(id))
     }
 
     /// The values of all cells of one type, in no particular order.
@@ -608,7 +607,7 @@ impl<P: Program> Engine<P> {
         let edges = self.cells.edges_mut(id).map(std::mem::take);
         let Edges { reads, emitted } = edges.unwrap_or_default();
         if let Some(members) = self.cells.members_mut(id) {
-            *members = Members::EMPTY;
+            *members = SmallMap::default();
         }
         self.index.remove(&key, id);
         self.cells.remove(id);

@@ -15,6 +15,7 @@ pub mod node;
 mod protocol;
 mod row_update;
 pub mod settings;
+mod small;
 pub mod southbound;
 pub mod staged;
 mod virtual_port;
@@ -29,6 +30,7 @@ pub use crate::text::{Text, TextMap, TextSet};
 pub use address_range::AddressRange;
 pub use protocol::Protocol;
 pub use row_update::{RowUpdate, held};
+pub use small::{SmallMap, SmallSet};
 pub use virtual_port::{VIRTUAL_PARENTS, virtual_parents};
 
 /// Start of the keys of `Open_vSwitch.external_ids` in which a node reports its own problems. A

@@ -44,7 +44,7 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     let budgets = [
         ("northd", [2_560, 152]),
         ("rows", [980, 52]),
-        ("observer", [700, 11]),
+        ("observer", [595, 10]),
         ("compiler", [8_700, 348]),
         ("ledgers", [650, 1]),
     ];

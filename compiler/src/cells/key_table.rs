@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
+use weft_schema::internal::SmallSet;
 
 /// Keys from 1 to a limit, and the rows that have them.
 #[derive(Debug)]
@@ -25,7 +26,7 @@ pub(crate) struct KeyTable {
     places: FxHashMap<Uuid, u32>,
     /// For each key, the rows that would prefer it to their current one. When the key is freed, the
     /// lowest of them takes it.
-    waiting: BTreeMap<u32, BTreeSet<Uuid>>,
+    waiting: BTreeMap<u32, SmallSet<Uuid>>,
 }
 
 impl KeyTable {
@@ -100,7 +101,7 @@ impl KeyTable {
             let Some(next) = self
                 .waiting
                 .get(&key)
-                .and_then(|rows| rows.first().copied())
+                .and_then(|rows| rows.iter().next().copied())
             else {
                 continue;
             };

@@ -8,9 +8,11 @@
 
 use std::fmt;
 
+use weft_schema::internal::SmallMap;
+
 use super::cell_set::CellSet;
 use super::column::{Column, Typed};
-use super::{CELLS_MAX, CellId, Emitted, Kind, Members, Program, Reads, Tally, Upkeep};
+use super::{CELLS_MAX, CellId, Emitted, Kind, Program, Reads, Tally, Upkeep};
 
 /// See the [module](self).
 pub(super) struct Cells<P: Program> {
@@ -28,7 +30,7 @@ struct Block<P: Program> {
     heads: Vec<Head>,
     column: Column<P>,
     /// Empty unless the cells are relations.
-    members: Vec<Members<P::Member, Tally>>,
+    members: Vec<SmallMap<P::Member, Tally>>,
     /// Empty unless the cells are computed.
     edges: Vec<Edges<P>>,
 }
@@ -156,13 +158,13 @@ impl<P: Program> Cells<P> {
     }
 
     /// Returns the members of a relation. Other cells have none.
-    pub(super) fn members(&self, id: CellId) -> &Members<P::Member, Tally> {
+    pub(super) fn members(&self, id: CellId) -> &SmallMap<P::Member, Tally> {
         let (block, at) = self.place(id);
-        block.members.get(at).unwrap_or(Members::NONE)
+        block.members.get(at).unwrap_or(SmallMap::NONE)
     }
 
     /// `None` unless the cell is a relation.
-    pub(super) fn members_mut(&mut self, id: CellId) -> Option<&mut Members<P::Member, Tally>> {
+    pub(super) fn members_mut(&mut self, id: CellId) -> Option<&mut SmallMap<P::Member, Tally>> {
         let (block, at) = self.place_mut(id);
         block.members.get_mut(at)
     }
@@ -201,7 +203,7 @@ impl<P: Program> Block<P> {
         match self.kind {
             Kind::Input => {}
             Kind::Computed => self.edges.push(Edges::default()),
-            Kind::Relation => self.members.push(Members::EMPTY),
+            Kind::Relation => self.members.push(SmallMap::default()),
         }
         self.heads.push(Head::default());
         self.heads.len() - 1

@@ -6,8 +6,10 @@
 //!
 //! Must not: return a value without recording the read.
 
+use weft_schema::internal::SmallMap;
+
 use super::index::KeyHash;
-use super::{CellId, Emission, EmissionOf, Engine, Members, Program, Reads, Tally, Typed, Upkeep};
+use super::{CellId, Emission, EmissionOf, Engine, Program, Reads, Tally, Typed, Upkeep};
 
 /// Access to other cells for one computation of one cell.
 pub(crate) struct Reader<'a, P: Program> {
@@ -73,7 +75,7 @@ impl<'a, P: Program> Reader<'a, P> {
     }
 
     /// The members of a relation.
-    pub(crate) fn relation(&mut self, key: P::Key) -> &Members<P::Member, Tally> {
+    pub(crate) fn relation(&mut self, key: P::Key) -> &SmallMap<P::Member, Tally> {
         let Engine {
             index,
             cells,
@@ -84,7 +86,7 @@ impl<'a, P: Program> Reader<'a, P> {
         if P::upkeep(&key) == Upkeep::Sparse && index.find(cells, &key).is_none() {
             reading.push(absent.insert(KeyHash::of(&key), self.id));
             self.check_level(&key);
-            return Members::NONE;
+            return SmallMap::NONE;
         }
         let id = self.look_up(key);
         self.engine.cells.members(id)

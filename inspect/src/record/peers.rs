@@ -16,7 +16,7 @@ use weft_compiler::internal::Update;
 use weft_compiler::{NodeName, Ofport};
 use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::requested_node;
-use weft_schema::internal::{RowUpdate, WORKLOAD};
+use weft_schema::internal::{RowUpdate, SmallMap, SmallSet, WORKLOAD};
 use weft_schema::{keys, service};
 
 use crate::connections::{End, EndKind};
@@ -55,7 +55,7 @@ pub(super) struct Peers {
     /// The present ports that an earlier replica has found older than the record.
     older: FxHashSet<Uuid>,
     /// The workloads that have ports with an identity, and the number of these ports.
-    by_identity: FxHashMap<u64, FxHashMap<Arc<End>, usize>>,
+    by_identity: FxHashMap<u64, SmallMap<Arc<End>, usize>>,
     groups: FxHashMap<Arc<End>, Group>,
     /// By tunnel address.
     nodes: FxHashMap<IpAddr, Arc<Peer>>,
@@ -65,7 +65,7 @@ pub(super) struct Peers {
 
 #[derive(Debug, Default)]
 struct Group {
-    rows: FxHashSet<Uuid>,
+    rows: SmallSet<Uuid>,
     /// The latest [`RESOLVED`] answers that its pods have got, the oldest first.
     resolved: VecDeque<(IpAddr, Arc<str>)>,
 }
@@ -218,7 +218,7 @@ impl Peers {
         }
         if let Some(identity) = peer.identity {
             let groups = self.by_identity.entry(identity).or_default();
-            *groups.entry(Arc::clone(&peer.group)).or_default() += 1;
+            *groups.get_or_insert(Arc::clone(&peer.group), 0) += 1;
         }
         let group = self.groups.entry(Arc::clone(&peer.group)).or_default();
         group.rows.insert(peer.row);
@@ -283,7 +283,7 @@ impl Peers {
     /// The workload with an identity, or the namespace if several of its workloads share it.
     pub(super) fn identified(&self, identity: u64) -> Option<Arc<End>> {
         let groups = self.by_identity.get(&identity)?;
-        let first = groups.keys().next()?;
+        let first = groups.first()?;
         Some(match groups.len() {
             1 => Arc::clone(first),
             _ => Arc::new(End::all(first.kind, &first.namespace)),
@@ -334,7 +334,7 @@ impl Peers {
             .groups
             .iter()
             .filter(|it| workloads.contains(&it.0.to_string()));
-        self.older.extend(groups.flat_map(|it| &it.1.rows));
+        self.older.extend(groups.flat_map(|it| it.1.rows.iter()));
     }
 
     /// The workload of the port with this name.

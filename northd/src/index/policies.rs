@@ -319,7 +319,7 @@ impl Policies {
         let pods = ports.iter().map(|port| &port.interface.pod);
         let pods = pods.chain(cluster.migration.dirty_pods());
         for pod in pods.filter(|_| has_groups) {
-            for selector in cluster.labels.selectors_of(pod) {
+            for selector in cluster.labels.selectors_of(pod).iter() {
                 self.groups.update(*selector, pod, cluster);
             }
         }

@@ -51,6 +51,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
+use weft_schema::internal::SmallSet;
 use weft_schema::{keys, nb::LoadBalancer};
 
 use self::announce::Announcements;
@@ -96,7 +97,7 @@ pub(crate) struct Services {
     /// Pods as endpoints. Empty if endpoints come from EndpointSlices.
     backends: BTreeMap<PodId, Backend>,
     /// The Services that use each pod selector. Empty if endpoints come from EndpointSlices.
-    selecting: BTreeMap<SelectorId, BTreeSet<ServiceId>>,
+    selecting: BTreeMap<SelectorId, SmallSet<ServiceId>>,
     claims: Claims,
     /// The virtual addresses from before a restart.
     former: BTreeMap<ServiceId, FormerVips>,
@@ -287,8 +288,8 @@ impl Services {
     /// pod.
     pub(crate) fn mark_selectors_dirty(&mut self, selectors: impl IntoIterator<Item = SelectorId>) {
         for selector in selectors {
-            let services = self.selecting.get(&selector).into_iter().flatten();
-            self.dirty.extend(services.cloned());
+            let services = self.selecting.get(&selector).unwrap_or(SmallSet::NONE);
+            self.dirty.extend(services.iter().cloned());
         }
     }
 
@@ -299,7 +300,7 @@ impl Services {
         let backends = self.backends.iter();
         let on_nodes = backends.filter(|(_, backend)| nodes.contains(&backend.node));
         let selectors = on_nodes
-            .flat_map(|(pod, _)| labels.selectors_of(pod))
+            .flat_map(|(pod, _)| labels.selectors_of(pod).iter())
             .copied();
         self.mark_selectors_dirty(selectors.collect::<BTreeSet<_>>());
         let services: Vec<ServiceId> = self.slices.on_nodes(nodes).collect();

@@ -10,9 +10,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_schema::internal::SmallMap;
 
 use crate::cells::cell::{self, Engine, Entry as _, Key, Member, Reader};
-use crate::engine::{Members, Tally};
+use crate::engine::Tally;
 use crate::network::node::NodeName;
 use crate::output::compilation::CompiledFlow;
 use crate::output::compilation::unit::{
@@ -231,7 +232,7 @@ fn relations_of(set: &NodeSet, component: impl FnOnce(Uuid) -> Option<Uuid>) -> 
     }
 }
 
-fn nodes_in(relation: &Members<Member, Tally>) -> impl Iterator<Item = NodeName> {
+fn nodes_in(relation: &SmallMap<Member, Tally>) -> impl Iterator<Item = NodeName> {
     let nodes = relation.keys().filter_map(NodeName::of);
     nodes.cloned()
 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::internal::GroupRow;
+use weft_schema::internal::{GroupRow, SmallSet};
 use weft_schema::{RowId, keys};
 
 use super::spec::Peer;
@@ -147,9 +147,9 @@ struct Group {
     /// Number of policies that use the group.
     users: usize,
     uuid: Option<Uuid>,
-    members: BTreeSet<Uuid>,
+    members: SmallSet<Uuid>,
     /// The ACLs that apply to the members, from all policies.
-    acls: BTreeSet<Uuid>,
+    acls: SmallSet<Uuid>,
 }
 
 impl Groups {
@@ -190,7 +190,7 @@ impl Groups {
             let known = before.get(key).map_or(&[][..], Vec::as_slice);
             if known != acls {
                 known.iter().for_each(|acl| _ = group.acls.remove(acl));
-                group.acls.extend(acls);
+                group.acls.extend(acls.iter().copied());
                 self.changed.insert(key.clone());
             }
         }

@@ -19,6 +19,8 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use weft_schema::internal::SmallSet;
+
 use self::namespace::Namespace;
 use super::identity::Digest;
 use crate::index::objects::id::PodId;
@@ -78,7 +80,8 @@ impl Labels {
             selection.is_some_and(|it| it.selector.pods.matches(labels))
         });
         let now = namespace.selectors_of(pod);
-        for id in before.symmetric_difference(now) {
+        let ended = before.iter().filter(|id| !now.contains(id));
+        for id in ended.chain(now.iter().filter(|id| !before.contains(id))) {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
     }
@@ -87,7 +90,7 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        for id in namespace.selectors_of(pod) {
+        for id in namespace.selectors_of(pod).iter() {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
         namespace.remove(pod);
@@ -225,9 +228,9 @@ impl Labels {
     }
 
     /// The selectors that match a pod.
-    pub(crate) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
+    pub(crate) fn selectors_of(&self, pod: &PodId) -> &SmallSet<SelectorId> {
         let namespace = self.namespaces.get(&pod.namespace);
-        namespace.map_or(NONE, |it| it.selectors_of(pod))
+        namespace.map_or(SmallSet::NONE, |it| it.selectors_of(pod))
     }
 
     /// Pods that each selector has begun or ceased to match since the last call. A pod may be
@@ -298,7 +301,6 @@ impl Labels {
     }
 }
 
-const NONE: &BTreeSet<SelectorId> = &BTreeSet::new();
 /// The label that the API server adds to every namespace. Its value is the namespace's name.
 pub(crate) const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 

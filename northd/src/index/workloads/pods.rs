@@ -23,6 +23,8 @@ mod selections;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use weft_schema::internal::SmallMap;
+
 pub(crate) use self::options::Options;
 use self::secondary::{Secondary, Selected};
 use crate::index::config::Records;
@@ -41,8 +43,8 @@ pub(crate) use self::interface::{Interface, InterfaceSpec, Request};
 #[derive(Debug)]
 pub(crate) struct Pods {
     settings: Arc<Settings>,
-    /// In boxes, because even the smallest tree has room for eleven.
-    interfaces: HashMap<NetworkId, BTreeMap<InterfaceId, Box<Interface>>>,
+    /// In boxes, because a tree is about half empty.
+    interfaces: HashMap<NetworkId, SmallMap<InterfaceId, Box<Interface>>>,
     /// The network of each secondary interface, by the interface's name.
     secondary: BTreeMap<PodId, BTreeMap<Arc<str>, NetworkId>>,
     selections: BTreeMap<PodId, selections::Selections>,
@@ -227,7 +229,11 @@ impl Pods {
         &'a self,
         network: &NetworkId,
     ) -> impl Iterator<Item = (&'a InterfaceId, &'a Interface)> + use<'a> {
-        let interfaces = self.interfaces.get(network).into_iter().flatten();
+        let interfaces = self
+            .interfaces
+            .get(network)
+            .unwrap_or(SmallMap::NONE)
+            .iter();
         interfaces.map(|(id, interface)| (id, &**interface))
     }
 
@@ -262,7 +268,11 @@ impl Pods {
         let users = pods.filter(|(_, networks)| networks.values().any(|it| it == network));
         let users = users.map(|(pod, _)| pod.clone());
         self.changes.secondary.extend(users);
-        let interfaces = self.interfaces.get(network).into_iter().flatten();
+        let interfaces = self
+            .interfaces
+            .get(network)
+            .unwrap_or(SmallMap::NONE)
+            .iter();
         let ports = interfaces.map(|(interface, _)| PortId::new(network, interface));
         self.changes.requests.extend(ports);
     }
@@ -388,7 +398,7 @@ impl Pods {
                     request,
                     stored,
                 };
-                interfaces.insert(port.interface.clone(), Box::new(interface));
+                interfaces.get_or_insert(port.interface.clone(), Box::new(interface));
             }
         }
         self.changes.requests.insert(port);

@@ -4,8 +4,9 @@
 //! its pods. Groups and selectors find each other by *anchors*: hashes of a label or of its key. A
 //! group can match a selector only if it has one of the selector's anchors (`selector.rs`).
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use weft_schema::internal::{SmallMap, SmallSet};
 
 use super::SelectorId;
 use super::selector::{Anchor, LabelSelector, LabelSet};
@@ -14,11 +15,11 @@ use crate::index::workloads::identity::Digest;
 
 #[derive(Debug, Default)]
 pub(super) struct Namespace {
-    pods: BTreeMap<PodId, Arc<LabelSet>>,
-    groups: BTreeMap<Arc<LabelSet>, Group>,
+    pods: SmallMap<PodId, Arc<LabelSet>>,
+    groups: SmallMap<Arc<LabelSet>, Group>,
     /// Groups under each anchor of their labels.
-    by_anchor: BTreeSet<(Anchor, Arc<LabelSet>)>,
-    selectors: BTreeSet<(Anchor, SelectorId)>,
+    by_anchor: SmallSet<(Anchor, Arc<LabelSet>)>,
+    selectors: SmallSet<(Anchor, SelectorId)>,
     /// Number of selectors that are about this namespace alone.
     pub(super) own_selectors: usize,
 }
@@ -27,9 +28,9 @@ pub(super) struct Namespace {
 #[derive(Debug)]
 struct Group {
     digest: Digest,
-    pods: BTreeSet<PodId>,
+    pods: SmallSet<PodId>,
     /// Selectors that match the labels.
-    selectors: BTreeSet<SelectorId>,
+    selectors: SmallSet<SelectorId>,
 }
 
 impl Namespace {
@@ -60,8 +61,9 @@ impl Namespace {
     }
 
     /// Selectors that match a pod.
-    pub(super) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
-        self.group_of(pod).map_or(super::NONE, |it| &it.selectors)
+    pub(super) fn selectors_of(&self, pod: &PodId) -> &SmallSet<SelectorId> {
+        self.group_of(pod)
+            .map_or(SmallSet::NONE, |it| &it.selectors)
     }
 
     fn group_of(&self, pod: &PodId) -> Option<&Group> {
@@ -77,23 +79,26 @@ impl Namespace {
     ) {
         let known = self.groups.get_key_value(labels);
         let labels = known.map_or_else(|| Arc::new(labels.clone()), |(it, _)| Arc::clone(it));
-        if !self.groups.contains_key(&labels) {
-            let under = |it| (it, SelectorId(0))..=(it, SelectorId(u64::MAX));
-            let candidates = Anchor::of(&labels).flat_map(|it| self.selectors.range(under(it)));
+        if !self.groups.contains(&labels) {
+            let under = |anchor| {
+                let selectors = self.selectors.iter_from((anchor, SelectorId(0)));
+                selectors.take_while(move |(it, _)| *it == anchor)
+            };
+            let candidates = Anchor::of(&labels).flat_map(under);
             let selectors = candidates.map(|(_, id)| *id).filter(matches);
             let group = Group {
                 digest: Digest::of(&labels),
-                pods: BTreeSet::new(),
+                pods: SmallSet::default(),
                 selectors: selectors.collect(),
             };
-            self.groups.insert(Arc::clone(&labels), group);
+            self.groups.get_or_insert(Arc::clone(&labels), group);
             self.by_anchor
                 .extend(Anchor::of(&labels).map(|it| (it, Arc::clone(&labels))));
         }
         if let Some(group) = self.groups.get_mut(&labels) {
             group.pods.insert(pod.clone());
         }
-        self.pods.insert(pod.clone(), labels);
+        self.pods.get_or_insert(pod.clone(), labels);
     }
 
     pub(super) fn remove(&mut self, pod: &PodId) {
@@ -156,13 +161,13 @@ impl Namespace {
         let groups = candidates.filter_map(|labels| self.groups.get(&labels));
         groups
             .filter(move |group| group.selectors.contains(&id))
-            .flat_map(|group| &group.pods)
+            .flat_map(|group| group.pods.iter())
     }
 
     /// Labels of the groups that have one of the selector's anchors.
     fn candidates(&self, selector: &LabelSelector) -> Vec<Arc<LabelSet>> {
         let with = |anchor: Anchor| {
-            let groups = self.by_anchor.range((anchor, Arc::default())..);
+            let groups = self.by_anchor.iter_from((anchor, Arc::default()));
             groups.map_while(move |(it, labels)| (*it == anchor).then(|| Arc::clone(labels)))
         };
         selector.anchors().into_iter().flat_map(with).collect()
