@@ -51,8 +51,7 @@ async fn measure_among(
     manifests.extend((1..services).map(|it| service(it, it % apps)));
     let options = ["--hosts", "--cluster-cidr=10.128.0.0/10"];
     let mut running = Running::with_nodes(weft, fabric, &file, &manifests, &options, None)?;
-    let pods = usize::try_from(OWN_PODS + 1)?;
-    let pods = running.pods_within(START_PATIENCE, pods).await?;
+    let pods = running.pods(usize::try_from(OWN_PODS + 1)?).await?;
     let client = pods.iter().find(|it| it.name() == "default/own0");
     let (client, target) = (client.context("no client")?, SERVICE.parse()?);
     await_answer(client, target).await?;
@@ -152,7 +151,5 @@ const SERVICE: &str = "10.96.0.80:80";
 const OWN_PODS: u32 = 30;
 /// Pods behind each Service.
 const ENDPOINTS: u32 = 5;
-/// weft reads and compiles the large cluster first. A virtual machine needs minutes for that.
-const START_PATIENCE: Duration = Duration::from_secs(600);
 const TURNS: usize = 5;
 const POLL: Duration = Duration::from_millis(50);

@@ -78,13 +78,8 @@ impl Running {
 
     /// Waits until this many pods run, and returns them.
     pub(crate) async fn pods(&self, count: usize) -> Result<Vec<Arc<Pod>>> {
-        self.pods_within(PATIENCE, count).await
-    }
-
-    /// Like [`Running::pods`], with another limit for the wait.
-    pub(crate) async fn pods_within(&self, time: Duration, count: usize) -> Result<Vec<Arc<Pod>>> {
         let are_all = |pods: &_| running(pods).len() == count;
-        self.kubelet.wait(time, are_all).await
+        self.kubelet.wait(PATIENCE, are_all).await
     }
 
     /// Kills weft. The switches keep their flows.
