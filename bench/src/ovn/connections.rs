@@ -108,7 +108,8 @@ pub(crate) async fn compare(weft: &Path, options: &Options, report: &mut Report)
         let median = |figure: &dyn Fn(&Turn) -> f64| median(turns.iter().map(figure));
         for (number, series) in ["first", "next"].into_iter().enumerate() {
             let rate = |turn: &Turn| turn.series[number].per_second;
-            let (rate, rates) = (median(&rate), Vec::from_iter(turns.iter().map(rate)));
+            let (rate, mut rates) = (median(&rate), Vec::from_iter(turns.iter().map(rate)));
+            rates.sort_by(f64::total_cmp);
             let upcalls = median(&|turn| turn.series[number].upcalls_each);
             let flows = median(&|turn| turn.series[number].datapath_flows as f64);
             let lost: u32 = turns.iter().map(|it| it.series[number].unanswered).sum();
