@@ -95,7 +95,7 @@ impl Framer {
     /// much, and the parsed message 16 times as much.
     ///
     /// Here an element stands for 64 bytes of memory. An object with one key takes ten times as
-    /// much, because `serde_json` allocates space for eleven.
+    /// much in a `serde_json::Value`, as a schema and an error become.
     pub(crate) fn for_rows(bytes_max: usize) -> Framer {
         const ELEMENT: usize = 64;
         let bytes_max = bytes_max.max(ROWS_MIN);
@@ -139,7 +139,16 @@ impl Framer {
             self.scanned = 0;
         }
         let mut scanned = self.scanned;
-        for byte in self.buffer.iter().skip(self.scanned) {
+        loop {
+            // Most bytes are inside strings.
+            if self.in_string && !self.is_escaped {
+                let rest = self.buffer.get(scanned..).unwrap_or_default();
+                let plain = rest.iter().position(|it| matches!(it, b'"' | b'\\'));
+                scanned = scanned.saturating_add(plain.unwrap_or(rest.len()));
+            }
+            let Some(byte) = self.buffer.get(scanned) else {
+                break;
+            };
             scanned = scanned.saturating_add(1);
             if self.in_string {
                 match byte {

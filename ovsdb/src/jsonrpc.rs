@@ -6,6 +6,8 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::json::{Json, Node, Tape};
+
 /// A message from the other side.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
@@ -61,47 +63,77 @@ impl Message {
     /// # Errors
     /// If the text is not JSON, or not a message.
     pub fn parse(text: &[u8]) -> Result<Message, MessageError> {
-        let value: Value =
-            serde_json::from_slice(text).map_err(|error| MessageError(error.to_string()))?;
-        let Value::Object(mut object) = value else {
-            return Err(MessageError("not an object".to_owned()));
-        };
-        let id = object.remove("id").unwrap_or(Value::Null);
-        match object.remove("method") {
-            Some(Value::String(method)) => {
-                let params = match object.remove("params") {
-                    Some(Value::Array(params)) => params,
-                    None | Some(Value::Null) => Vec::new(),
-                    Some(_) => {
-                        return Err(MessageError(format!(
-                            "params of {method:?} are not an array"
-                        )));
-                    }
-                };
-                Ok(match id {
-                    Value::Null => Message::Notification { method, params },
-                    id => Message::Request { method, params, id },
-                })
-            }
-            None | Some(Value::Null) => {
-                let result = object.remove("result").unwrap_or(Value::Null);
-                let error = object.remove("error").unwrap_or(Value::Null);
-                match (result, error) {
-                    (_, _) if id.is_null() => Err(MessageError("neither method nor id".to_owned())),
-                    (result, Value::Null) => Ok(Message::Response {
-                        id,
-                        result: Ok(result),
-                    }),
-                    (Value::Null, error) => Ok(Message::Response {
-                        id,
-                        result: Err(error),
-                    }),
-                    _ => Err(MessageError("both result and error".to_owned())),
-                }
-            }
-            Some(_) => Err(MessageError("method is not a string".to_owned())),
-        }
+        let values = |all: Vec<Node<'_>>| all.into_iter().map(Json::to_value).collect();
+        Ok(match Received::of(&tape_of(text)?)? {
+            Received::Request { method, params, id } => Message::Request {
+                method: method.to_owned(),
+                params: values(params),
+                id: id.to_value(),
+            },
+            Received::Notification { method, params } => Message::Notification {
+                method: method.to_owned(),
+                params: values(params),
+            },
+            Received::Response { id, result } => Message::Response {
+                id: id.to_value(),
+                result: result.map(Json::to_value),
+            },
+        })
     }
+}
+
+/// Like [`Message`], with parts that borrow from its text.
+pub(crate) enum Received<'a> {
+    Request {
+        method: &'a str,
+        params: Vec<Node<'a>>,
+        id: Node<'a>,
+    },
+    Notification {
+        method: &'a str,
+        params: Vec<Node<'a>>,
+    },
+    Response {
+        id: Node<'a>,
+        result: Result<Node<'a>, Value>,
+    },
+}
+
+impl<'a> Received<'a> {
+    pub(crate) fn of(tape: &'a Tape<'a>) -> Result<Received<'a>, MessageError> {
+        let refuse = |problem: &str| Err(MessageError(problem.to_owned()));
+        if tape.root().as_members().is_none() {
+            return refuse("not an object");
+        }
+        let member = |name| tape.root().get(name).unwrap_or(Node::NULL);
+        let (id, method) = (member("id"), member("method"));
+        if method.is_null() {
+            let result = match (member("result"), member("error")) {
+                _ if id.is_null() => return refuse("neither method nor id"),
+                (result, error) if error.is_null() => Ok(result),
+                (result, error) if result.is_null() => Err(error.to_value()),
+                _ => return refuse("both result and error"),
+            };
+            return Ok(Received::Response { id, result });
+        }
+        let Some(method) = method.as_str() else {
+            return refuse("method is not a string");
+        };
+        let params = match member("params").as_elements() {
+            Some(params) => params.collect(),
+            None if member("params").is_null() => Vec::new(),
+            None => return refuse(&format!("params of {method:?} are not an array")),
+        };
+        Ok(match id.is_null() {
+            true => Received::Notification { method, params },
+            false => Received::Request { method, params, id },
+        })
+    }
+}
+
+/// Parses the text of a message for [`Received::of`].
+pub(crate) fn tape_of(text: &[u8]) -> Result<Tape<'_>, MessageError> {
+    Tape::parse(text).map_err(|error| MessageError(error.to_string()))
 }
 
 /// Writes a request, or with a null id a notification.

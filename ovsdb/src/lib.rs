@@ -46,6 +46,7 @@ mod error;
 #[cfg(test)]
 mod fixture;
 mod framing;
+mod json;
 mod jsonrpc;
 #[cfg(feature = "io")]
 mod mailbox;

@@ -7,9 +7,10 @@
 use std::collections::HashMap;
 
 use serde::{Serialize, Serializer};
-use serde_json::Value;
+use serde_json::{Number, Value};
 use uuid::Uuid;
 
+use crate::json::Json;
 use crate::row::Row;
 use crate::schema::{BaseType, ColumnType, TableSchema};
 use crate::value::{Atom, AtomType, Datum, Map, Real, Set};
@@ -48,17 +49,19 @@ pub(crate) fn datum_to_json(datum: &Datum) -> Value {
 }
 
 /// Decodes a value of a column. With `names`, `["named-uuid", …]` is understood.
-pub(crate) fn datum_from_json(
-    value: &Value,
+pub(crate) fn datum_from_json<'a>(
+    value: impl Json<'a>,
     kind: &ColumnType,
     mut names: Option<&mut Names>,
 ) -> Result<Datum, NotationError> {
+    let (tag, content) = tagged(value).unzip();
+    let elements = content.and_then(Json::as_elements);
     if let Some(value_base) = &kind.value {
-        return match tagged(value) {
-            Some(("map", Value::Array(pairs))) => {
+        return match tag.zip(elements) {
+            Some(("map", pairs)) => {
                 let mut atoms = Vec::with_capacity(pairs.len());
                 for pair in pairs {
-                    let Some([key, value]) = pair.as_array().map(Vec::as_slice) else {
+                    let Some((key, value)) = pair.as_pair() else {
                         return refuse(format!("{} is not a pair", clip(pair)));
                     };
                     let key = atom_from_json(key, &kind.key, names.as_deref_mut())?;
@@ -74,17 +77,18 @@ pub(crate) fn datum_from_json(
                 }
                 Ok(Datum::Map(map))
             }
-            Some(("set", Value::Array(atoms))) if atoms.is_empty() => Ok(Datum::empty_map()),
+            Some(("set", atoms)) if atoms.len() == 0 => Ok(Datum::empty_map()),
             _ => refuse(format!("{} is not a map", clip(value))),
         };
     }
-    if let Some(("set", elements)) = tagged(value) {
-        let Value::Array(elements) = elements else {
+    if tag == Some("set") {
+        let Some(elements) = elements else {
             return refuse(format!("{} is not a set", clip(value)));
         };
+        let given = elements.len();
         let atom = |element| atom_from_json(element, &kind.key, names.as_deref_mut());
-        let set: Set = elements.iter().map(atom).collect::<Result<_, _>>()?;
-        if set.len() != elements.len() {
+        let set: Set = elements.map(atom).collect::<Result<_, _>>()?;
+        if set.len() != given {
             return refuse("a set holds an element twice".to_owned());
         }
         return Ok(Datum::Set(set));
@@ -94,20 +98,23 @@ pub(crate) fn datum_from_json(
     )?)))
 }
 
-fn atom_from_json(
-    value: &Value,
+fn atom_from_json<'a>(
+    value: impl Json<'a>,
     base: &BaseType,
     names: Option<&mut Names>,
 ) -> Result<Atom, NotationError> {
+    let number = value.as_number();
     let atom = match base.atom {
-        AtomType::Integer => integer(value).map(Atom::Integer),
-        AtomType::Real => value.as_f64().and_then(Real::new).map(Atom::Real),
+        AtomType::Integer => number.and_then(integer).map(Atom::Integer),
+        AtomType::Real => number
+            .and_then(|it| Real::new(it.as_f64()?))
+            .map(Atom::Real),
         AtomType::Boolean => value.as_bool().map(Atom::Boolean),
         // Open vSwitch's own JSON reader refuses U+0000: storing it would break every other client.
         AtomType::String => value.as_str().filter(|s| !s.contains('\0')).map(Atom::from),
-        AtomType::Uuid => match tagged(value) {
-            Some(("uuid", Value::String(uuid))) => uuid_from_str(uuid).map(Atom::Uuid),
-            Some(("named-uuid", Value::String(name))) if is_identifier(name) => {
+        AtomType::Uuid => match tagged(value).and_then(|(tag, it)| Some((tag, it.as_str()?))) {
+            Some(("uuid", uuid)) => uuid_from_str(uuid).map(Atom::Uuid),
+            Some(("named-uuid", name)) if is_identifier(name) => {
                 names.map(|names| Atom::Uuid(names.resolve(name)))
             }
             _ => None,
@@ -117,7 +124,7 @@ fn atom_from_json(
 }
 
 /// Integers may be written as reals without a fraction, as Open vSwitch reads them.
-fn integer(value: &Value) -> Option<i64> {
+fn integer(value: &Number) -> Option<i64> {
     const EXACT: f64 = 9_007_199_254_740_992.0;
     value.as_i64().or_else(|| {
         let real = value.as_f64()?;
@@ -131,12 +138,12 @@ pub(crate) fn uuid_from_str(text: &str) -> Option<Uuid> {
 }
 
 /// Decodes a row of a table: an object from column to value. Skips `_uuid` and `_version`.
-pub(crate) fn row_from_json(
-    value: &Value,
+pub(crate) fn row_from_json<'a>(
+    value: impl Json<'a>,
     schema: &TableSchema,
     mut names: Option<&mut Names>,
 ) -> Result<Row, NotationError> {
-    let Some(object) = value.as_object() else {
+    let Some(object) = value.as_members() else {
         return refuse(format!("{} is not a row object", clip(value)));
     };
     let mut row = Row::with_capacity(object.len().min(schema.columns.len()));
@@ -144,7 +151,7 @@ pub(crate) fn row_from_json(
         if name == "_uuid" || name == "_version" {
             continue;
         }
-        let Some((column, column_schema)) = schema.columns.get_key_value(name.as_str()) else {
+        let Some((column, column_schema)) = schema.columns.get_key_value(name) else {
             return refuse(format!("there is no column {name}"));
         };
         let datum = datum_from_json(value, &column_schema.kind, names.as_deref_mut())
@@ -176,9 +183,9 @@ impl Row {
 }
 
 /// A JSON value cut to a length fit for a message.
-pub(crate) fn clip(value: &Value) -> String {
+pub(crate) fn clip(value: impl Serialize) -> String {
     const MAX: usize = 100;
-    let text = value.to_string();
+    let text = serde_json::to_string(&value).unwrap_or_default();
     match text.char_indices().nth(MAX) {
         Some((at, _)) => format!("{}…", text.get(..at).unwrap_or_default()),
         None => text,
@@ -190,11 +197,9 @@ fn refuse<T>(problem: String) -> Result<T, NotationError> {
 }
 
 /// `["tag", value]`
-fn tagged(value: &Value) -> Option<(&str, &Value)> {
-    match value.as_array().map(Vec::as_slice) {
-        Some([Value::String(tag), value]) => Some((tag, value)),
-        _ => None,
-    }
+pub(crate) fn tagged<'a, J: Json<'a>>(value: J) -> Option<(&'a str, J)> {
+    let (tag, value) = value.as_pair()?;
+    Some((tag.as_str()?, value))
 }
 
 impl Serialize for Atom {

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;
 
-use serde_json::Value;
 use uuid::Uuid;
 
+use crate::json::Json;
 use crate::notation;
 use crate::row::{Row, RowChange};
 use crate::schema::{DatabaseSchema, TableSchema};
@@ -55,20 +55,21 @@ impl Replica {
         *self = Replica::bounded(self.bytes_max);
     }
 
-    /// Applies `<table-updates>` of either notation, and returns the rows that changed.
-    pub(super) fn apply(
+    /// Applies `<table-updates>` of either notation, and returns the rows that changed, sorted by
+    /// table and UUID.
+    pub(super) fn apply<'a>(
         &mut self,
-        updates: &Value,
+        updates: impl Json<'a>,
         schema: &DatabaseSchema,
     ) -> Result<Vec<RowChange>, String> {
         let mut changes = Vec::new();
-        for (name, rows) in updates.as_object().ok_or("updates are not an object")? {
+        for (name, rows) in updates.as_members().ok_or("updates are not an object")? {
             let (name, table) = schema
                 .tables
-                .get_key_value(name.as_str())
+                .get_key_value(name)
                 .ok_or_else(|| format!("update of unknown table {name}"))?;
             for (uuid, update) in rows
-                .as_object()
+                .as_members()
                 .ok_or_else(|| format!("update of table {name} is not an object"))?
             {
                 let uuid = notation::uuid_from_str(uuid)
@@ -117,6 +118,7 @@ impl Replica {
                 }
             }
         }
+        changes.sort_by(|one, other| (&one.table, one.uuid).cmp(&(&other.table, other.uuid)));
         Ok(changes)
     }
 }
@@ -161,13 +163,13 @@ impl io::Write for Counter {
     }
 }
 
-enum Change<'a> {
-    Put(&'a Value),
-    Difference(&'a Value),
+enum Change<J> {
+    Put(J),
+    Difference(J),
     Delete,
 }
 
-fn change(update: &Value) -> Option<Change<'_>> {
+fn change<'a, J: Json<'a>>(update: J) -> Option<Change<J>> {
     let put = ["new", "initial", "insert"]
         .into_iter()
         .find_map(|key| update.get(key));
@@ -180,23 +182,27 @@ fn change(update: &Value) -> Option<Change<'_>> {
     (update.get("delete").is_some() || update.get("old").is_some()).then_some(Change::Delete)
 }
 
-pub(super) fn decode(value: &Value, table: &TableSchema) -> Result<Row, String> {
+pub(super) fn decode<'a>(value: impl Json<'a>, table: &TableSchema) -> Result<Row, String> {
     let mut row = notation::row_from_json(value, table, None).map_err(|error| error.to_string())?;
     row.remove_defaults(table);
     Ok(row)
 }
 
-fn apply_difference(mut row: Row, difference: &Value, table: &TableSchema) -> Result<Row, String> {
+fn apply_difference<'a>(
+    mut row: Row,
+    difference: impl Json<'a>,
+    table: &TableSchema,
+) -> Result<Row, String> {
     let difference =
         notation::row_from_json(difference, table, None).map_err(|error| error.to_string())?;
     for (column, change) in &difference {
         let Some(schema) = table.column(column) else {
             continue;
         };
-        let default = schema.kind.default_datum();
-        let new = match schema.kind.is_composite() {
-            true => row.get(column).unwrap_or(&default).with_difference(change),
-            false => change.clone(),
+        let new = match row.get(column) {
+            _ if !schema.kind.is_composite() => change.clone(),
+            Some(old) => old.with_difference(change),
+            None => schema.kind.default_datum().with_difference(change),
         };
         row.set(column.clone(), new);
     }

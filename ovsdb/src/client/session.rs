@@ -33,7 +33,8 @@ use weft_untrusted::Allowance;
 use crate::client::leader::{self, Leader};
 use crate::client::replica::Replica;
 use crate::error::Error;
-use crate::jsonrpc::{self, Message};
+use crate::json::{Json as _, Node};
+use crate::jsonrpc::{self, Received};
 use crate::mailbox::Mailbox;
 use crate::monitor::{Event, MonitorTable};
 use crate::operation::{Operation, OperationResult};
@@ -250,11 +251,12 @@ impl Session {
 
     /// # Errors
     /// If these rows of `_Server` show that the member must not be used.
-    fn check_role(&mut self, updates: &Value) -> Result<(), String> {
+    fn check_role(&mut self, updates: Node<'_>) -> Result<(), String> {
         let Some(leader) = &mut self.leader else {
             return Ok(());
         };
-        Ok(leader.check(&self.database, updates, self.keep_alive.heard_at())?)
+        let updates = updates.to_value();
+        Ok(leader.check(&self.database, &updates, self.keep_alive.heard_at())?)
     }
 
     /// Ends the session on a lost connection.
@@ -399,7 +401,8 @@ impl Session {
             self.adopt(schema);
             return Ok(());
         }
-        let message = Message::parse(text).map_err(|error| error.to_string())?;
+        let tape = jsonrpc::tape_of(text).map_err(|error| error.to_string())?;
+        let message = Received::of(&tape).map_err(|error| error.to_string())?;
         self.receive(message, now)?;
         if let (Some(id), State::Ready, Some(schema)) = (awaited, self.state, &self.schema) {
             schemas::remember(id, text, schema);
@@ -412,7 +415,7 @@ impl Session {
         self.message_began = None;
     }
 
-    fn receive(&mut self, message: Message, now: Instant) -> Result<(), String> {
+    fn receive(&mut self, message: Received<'_>, now: Instant) -> Result<(), String> {
         self.note_message(now);
         self.handle(message, now)?;
         let waited = now.saturating_duration_since(self.connected_at);
@@ -425,10 +428,10 @@ impl Session {
         Ok(())
     }
 
-    fn handle(&mut self, message: Message, now: Instant) -> Result<(), String> {
+    fn handle(&mut self, message: Received<'_>, now: Instant) -> Result<(), String> {
         match message {
-            Message::Request { method, params, id } => {
-                let before = self.out.len();
+            Received::Request { method, params, id } => {
+                let (before, id) = (self.out.len(), id.to_value());
                 if method == "echo" {
                     jsonrpc::write_result(&mut self.out, &id, &params);
                 } else {
@@ -444,8 +447,8 @@ impl Session {
                     ))
                 }
             }
-            Message::Notification { method, params } => self.notified(&method, &params),
-            Message::Response { id, result } => {
+            Received::Notification { method, params } => self.notified(method, &params),
+            Received::Response { id, result } => {
                 match id.as_u64().and_then(|id| self.pending.remove(&id)) {
                     Some(pending) => self.answered(pending, result),
                     // The answer to a probe, or to a request that was cancelled.
@@ -470,13 +473,14 @@ impl Session {
         Ok(())
     }
 
-    fn notified(&mut self, method: &str, params: &[Value]) -> Result<(), String> {
+    fn notified(&mut self, method: &str, params: &[Node<'_>]) -> Result<(), String> {
+        let name = params.first().and_then(|it| it.as_str());
         match (method, params) {
-            ("update", [id, updates]) if id == leader::MONITOR => self.check_role(updates),
-            ("update" | "update2", [id, updates]) => self.updated(id, None, updates),
-            ("update3", [id, last_id, updates]) => self.updated(id, Some(last_id), updates),
-            ("locked" | "stolen", [Value::String(name)]) => {
-                if let Some(held) = self.locks.get(name) {
+            ("update", &[_, updates]) if name == Some(leader::MONITOR) => self.check_role(updates),
+            ("update" | "update2", &[id, updates]) => self.updated(id, None, updates),
+            ("update3", &[id, last_id, updates]) => self.updated(id, Some(last_id), updates),
+            ("locked" | "stolen", [_]) if name.is_some() => {
+                if let Some(held) = name.and_then(|it| self.locks.get(it)) {
                     held.send_replace(method == "locked");
                 }
                 Ok(())
@@ -493,9 +497,9 @@ impl Session {
 
     fn updated(
         &mut self,
-        id: &Value,
-        last_id: Option<&Value>,
-        updates: &Value,
+        id: Node<'_>,
+        last_id: Option<Node<'_>>,
+        updates: Node<'_>,
     ) -> Result<(), String> {
         let Some(id) = id.as_u64() else { return Ok(()) };
         let (Some(monitor), Some(schema)) = (self.monitors.get_mut(&id), &self.schema) else {
@@ -686,7 +690,7 @@ impl Serialize for Transaction<'_> {
     }
 }
 
-fn transaction_id(value: &Value) -> Result<Uuid, String> {
+fn transaction_id(value: Node<'_>) -> Result<Uuid, String> {
     let id = value.as_str().and_then(crate::notation::uuid_from_str);
     id.ok_or_else(|| format!("{} is not a transaction id", crate::notation::clip(value)))
 }
@@ -697,7 +701,7 @@ impl MonitorState {
     /// a snapshot.
     fn take_in(
         &mut self,
-        updates: &Value,
+        updates: Node<'_>,
         schema: &DatabaseSchema,
     ) -> Result<Vec<RowChange>, String> {
         self.replica.apply(updates, schema).inspect_err(|_| {

@@ -13,20 +13,21 @@ use uuid::Uuid;
 
 use crate::client::session::{Method, Pending, Session, schemas, transaction_id};
 use crate::error::{Error, TransactionError};
+use crate::json::{Json, Node};
 use crate::monitor::Event;
 use crate::notation;
 use crate::operation::{Operation, OperationResult};
 use crate::schema::DatabaseSchema;
 
-type Answer = Result<Value, Value>;
+type Answer<'a> = Result<Node<'a>, Value>;
 
 impl Session {
-    pub(super) fn answered(&mut self, pending: Pending, answer: Answer) -> Result<(), String> {
+    pub(super) fn answered(&mut self, pending: Pending, answer: Answer<'_>) -> Result<(), String> {
         match pending {
             Pending::Nothing => Ok(()),
             Pending::Role => {
                 // A server without `_Server` has no clusters.
-                self.check_role(&answer.unwrap_or_default())?;
+                self.check_role(answer.unwrap_or(Node::NULL))?;
                 self.ask_for_schema();
                 Ok(())
             }
@@ -35,7 +36,7 @@ impl Session {
             Pending::Monitor { id, method } => self.got_monitor(id, method, answer),
             Pending::Transact { operations, reply } => {
                 let result = match answer {
-                    Ok(results) => self.results(&operations, &results),
+                    Ok(results) => self.results(&operations, results),
                     Err(error) => Err(self.refused("transact", error)),
                 };
                 // The caller may have stopped waiting, here and below.
@@ -48,7 +49,7 @@ impl Session {
                     (Ok(result), Some(held)) => {
                         let is_held = result
                             .get("locked")
-                            .and_then(Value::as_bool)
+                            .and_then(Json::as_bool)
                             .ok_or("lock: no \"locked\"")?;
                         held.send_replace(is_held);
                         if let Some(reply) = reply {
@@ -83,7 +84,7 @@ impl Session {
         }
     }
 
-    fn got_schema(&mut self, answer: Answer) -> Result<(), String> {
+    fn got_schema(&mut self, answer: Answer<'_>) -> Result<(), String> {
         let json = match answer {
             Ok(json) => json,
             Err(error) => {
@@ -102,7 +103,7 @@ impl Session {
                 ));
             }
         };
-        self.adopt(schemas::shared(&json)?);
+        self.adopt(schemas::shared(&json.to_value())?);
         Ok(())
     }
 
@@ -126,9 +127,12 @@ impl Session {
 
     /// Fails waiting commands, because the server has only the databases in this answer. Then ends
     /// the connection; the client connects again later.
-    fn got_databases(&mut self, answer: Answer) -> Result<(), String> {
-        let names = answer.unwrap_or_default();
-        let names = names.as_array().into_iter().flatten();
+    fn got_databases(&mut self, answer: Answer<'_>) -> Result<(), String> {
+        let names = answer
+            .ok()
+            .and_then(Json::as_elements)
+            .into_iter()
+            .flatten();
         let mut found: Vec<String> = names
             .filter_map(|name| name.as_str().map(str::to_owned))
             .collect();
@@ -144,7 +148,7 @@ impl Session {
         Err(error().to_string())
     }
 
-    fn got_monitor(&mut self, id: u64, method: Method, answer: Answer) -> Result<(), String> {
+    fn got_monitor(&mut self, id: u64, method: Method, answer: Answer<'_>) -> Result<(), String> {
         let Some(monitor) = self.monitors.get_mut(&id) else {
             return Ok(());
         };
@@ -180,17 +184,19 @@ impl Session {
                 };
             }
         };
-        let (is_continued, last_id, updates) = match (method, &result) {
-            (Method::Since, Value::Array(parts)) => match parts.as_slice() {
-                [Value::Bool(found), last_id, updates] => {
-                    (*found, transaction_id(last_id)?, updates)
-                }
-                _ => return Err("monitor_cond_since: not three results".to_owned()),
-            },
-            (Method::Since, _) => {
-                return Err("monitor_cond_since: the result is not an array".to_owned());
+        let (is_continued, last_id, updates) = match method {
+            Method::Since => {
+                let parts = result.as_elements();
+                let mut parts = parts.ok_or("monitor_cond_since: the result is not an array")?;
+                let found = parts.next().and_then(Json::as_bool);
+                let (Some(found), Some(last_id), Some(updates), None) =
+                    (found, parts.next(), parts.next(), parts.next())
+                else {
+                    return Err("monitor_cond_since: not three results".to_owned());
+                };
+                (found, transaction_id(last_id)?, updates)
             }
-            (_, updates) => (false, Uuid::nil(), updates),
+            Method::Conditional | Method::Plain => (false, Uuid::nil(), result),
         };
         monitor.last_id = last_id;
         monitor.is_live = true;
@@ -213,23 +219,22 @@ impl Session {
     fn results(
         &self,
         operations: &[Operation],
-        results: &Value,
+        results: Node<'_>,
     ) -> Result<Vec<OperationResult>, Error> {
         let protocol = |problem: String| Error::Protocol {
             remote: self.remote.to_string(),
             problem,
         };
         let results = results
-            .as_array()
+            .as_elements()
+            .map(Vec::from_iter)
             .ok_or_else(|| protocol("the result of transact is not an array".to_owned()))?;
         for (operation, result) in results.iter().enumerate() {
             if let Some(error) = result.get("error") {
-                let text = |value: Option<&Value>| match value {
-                    Some(Value::String(text)) => text.clone(),
-                    Some(other) => notation::clip(other),
-                    None => String::new(),
-                };
-                let (error, details) = (text(Some(error)), text(result.get("details")));
+                let text =
+                    |it: Node<'_>| it.as_str().map_or_else(|| notation::clip(it), From::from);
+                let details = result.get("details").map(text).unwrap_or_default();
+                let error = text(error);
                 return Err(TransactionError {
                     error,
                     details,
@@ -251,12 +256,9 @@ impl Session {
             .collect()
     }
 
-    fn result(&self, operation: &Operation, result: &Value) -> Result<OperationResult, String> {
-        let uuid = |value: Option<&Value>| match value.and_then(Value::as_array).map(Vec::as_slice)
-        {
-            Some([Value::String(tag), Value::String(uuid)]) if tag == "uuid" => {
-                notation::uuid_from_str(uuid)
-            }
+    fn result(&self, operation: &Operation, result: Node<'_>) -> Result<OperationResult, String> {
+        let uuid = |value: Option<Node<'_>>| match notation::tagged(value?)? {
+            ("uuid", uuid) => notation::uuid_from_str(uuid.as_str()?),
             _ => None,
         };
         let at = |what: &str| format!("the result of {} has no {what}", operation.name());
@@ -265,7 +267,7 @@ impl Session {
                 .map(OperationResult::Inserted)
                 .ok_or_else(|| at("uuid")),
             Operation::Update { .. } | Operation::Mutate { .. } | Operation::Delete { .. } => {
-                let count = result.get("count").and_then(Value::as_u64);
+                let count = result.get("count").and_then(Json::as_u64);
                 count.map(OperationResult::Count).ok_or_else(|| at("count"))
             }
             Operation::Select { table, .. } => {
@@ -276,14 +278,13 @@ impl Session {
                     .ok_or_else(|| at("table"))?;
                 let rows = result
                     .get("rows")
-                    .and_then(Value::as_array)
+                    .and_then(Json::as_elements)
                     .ok_or_else(|| at("rows"))?;
-                let row = |row: &Value| {
+                let row = |row: Node<'_>| {
                     let uuid = uuid(row.get("_uuid")).ok_or_else(|| at("_uuid"))?;
                     Ok((uuid, crate::client::replica::decode(row, schema)?))
                 };
-                rows.iter()
-                    .map(row)
+                rows.map(row)
                     .collect::<Result<_, String>>()
                     .map(OperationResult::Rows)
             }

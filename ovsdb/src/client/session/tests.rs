@@ -4,6 +4,7 @@
 use super::*;
 use crate::fixture::schema;
 use crate::framing::{Framer, Limits};
+use crate::jsonrpc::Message;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -41,26 +42,18 @@ impl Client {
     }
 
     fn answer(&mut self, id: &Value, result: Result<Value, Value>) -> Result<(), String> {
-        self.session.receive(
-            Message::Response {
-                id: id.clone(),
-                result,
-            },
-            self.now,
-        )
+        let id = id.clone();
+        let response = Message::Response { id, result };
+        self.session.receive_text(&response.to_text(), self.now)
     }
 
     fn notify(&mut self, method: &str, params: Value) -> Result<(), String> {
         let Value::Array(params) = params else {
             panic!("params are an array: {params}")
         };
-        self.session.receive(
-            Message::Notification {
-                method: method.into(),
-                params,
-            },
-            self.now,
-        )
+        let method = method.into();
+        let notification = Message::Notification { method, params };
+        self.session.receive_text(&notification.to_text(), self.now)
     }
 
     /// Connects and receives the schema.
@@ -286,17 +279,10 @@ fn a_silent_server_is_probed_and_then_disconnected() {
         .session
         .tick(client.now + SECOND * 2)
         .expect_err("silent");
-    client
-        .session
-        .receive(
-            Message::Request {
-                method: "echo".into(),
-                params: vec![],
-                id: json!(1),
-            },
-            client.now,
-        )
-        .expect("fits");
+    let (method, params, id) = ("echo".into(), vec![], json!(1));
+    let echo = Message::Request { method, params, id }.to_text();
+    let received = client.session.receive_text(&echo, client.now);
+    received.expect("fits");
     assert_eq!(client.sent()[0].2, json!(1), "an echo is answered");
 }
 
@@ -440,7 +426,7 @@ fn a_server_that_floods_the_client_with_requests_is_disconnected_before_the_answ
             params: vec!["x".repeat(size).into()],
             id: json!(1),
         };
-        let outcome = client.session.receive(request, now);
+        let outcome = client.session.receive_text(&request.to_text(), now);
         (outcome.is_ok(), client.session.out.len())
     };
     let start = Instant::now();
@@ -476,7 +462,7 @@ fn a_server_has_a_limited_time_for_a_message_and_for_its_schema() {
     let echo = |session: &mut Session, second| {
         let (method, params, id) = ("echo".into(), vec![], json!(1));
         let request = Message::Request { method, params, id };
-        session.receive(request, start + SECOND * second)
+        session.receive_text(&request.to_text(), start + SECOND * second)
     };
     echo(&mut client.session, 29).expect("in time");
     let error = echo(&mut client.session, 30).expect_err("no schema came");
