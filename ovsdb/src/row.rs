@@ -44,14 +44,20 @@ impl Row {
 
     /// The value of a column. `None` if the column is absent, that is, holds its type's default.
     pub fn get(&self, column: &str) -> Option<&Datum> {
-        let at = self.find(column).ok()?;
-        self.columns.get(at).map(|(_, datum)| datum)
+        // Faster than a binary search, because a name of another length is not even read.
+        let mut columns = self.columns.iter();
+        columns.find(|it| *it.0 == *column).map(|(_, datum)| datum)
     }
 
     /// Sets the value of a column.
     pub fn set(&mut self, column: impl Into<Arc<str>>, datum: impl Into<Datum>) {
         let (column, datum) = (column.into(), datum.into());
-        match self.find(&column) {
+        // Columns mostly come in their order.
+        let place = match self.columns.last() {
+            Some((last, _)) if *last >= column => self.find(&column),
+            _ => Err(self.len()),
+        };
+        match place {
             Ok(at) => {
                 if let Some(slot) = self.columns.get_mut(at) {
                     slot.1 = datum;
@@ -94,7 +100,7 @@ impl Row {
 
     /// Returns a copy in which the columns of `changes` have their new values.
     pub(crate) fn updated(&self, changes: &Row) -> Row {
-        let added = changes.iter().filter(|(name, _)| self.find(name).is_err());
+        let added = changes.iter().filter(|(name, _)| self.get(name).is_none());
         let mut row = Row::with_capacity(self.len().saturating_add(added.count()));
         row.columns.extend_from_slice(&self.columns);
         for (column, datum) in changes {

@@ -82,8 +82,12 @@ impl TextMap {
     #[must_use]
     pub fn shared(&self, key: &str) -> Option<&Arc<str>> {
         let pairs = self.0.as_slice();
-        let at = pairs.binary_search_by(|(known, _)| known.as_str().cmp(&Some(key)));
-        match pairs.get(at.ok()?)? {
+        let at = match pairs.len() {
+            // A key of another length is not even read.
+            ..=SCANNED_MAX => pairs.iter().position(|it| it.0.as_str() == Some(key)),
+            _ => (pairs.binary_search_by(|it| it.0.as_str().cmp(&Some(key)))).ok(),
+        };
+        match pairs.get(at?)? {
             (_, Atom::String(value)) => Some(value),
             _ => None,
         }
@@ -247,3 +251,6 @@ fn is_text(atom: &Atom) -> bool {
 fn word(key: &str) -> Atom {
     Atom::String(crate::words::text(key))
 }
+
+/// Most pairs of a map in which a scan is faster than a binary search.
+const SCANNED_MAX: usize = 32;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::database::table::IndexKey;
+use crate::database::table::{IndexKey, ReferenceColumn};
 use crate::database::transaction::Transaction;
 use crate::database::{Delta, Refusal, RowDelta, RowKey, StoredRow};
 use crate::row::Row;
@@ -28,8 +28,8 @@ struct Counts {
     strong: BTreeMap<RowKey, i64>,
     /// By referenced row, then by referencing row.
     weak: BTreeMap<(RowKey, RowKey), i64>,
-    /// The version of each touched row whose references the counts include. `None` means that there
-    /// was no row.
+    /// The version of a touched row whose references the counts include, if these differ from the
+    /// references before the transaction. `None` means that there was no row.
     counted: BTreeMap<RowKey, Option<Arc<Row>>>,
 }
 
@@ -44,8 +44,9 @@ impl Transaction<'_> {
             if self.collect_garbage(&counts) {
                 continue;
             }
-            self.check_strong(&counts)?;
-            if !self.prune_weak(&counts)? {
+            let missing = self.missing(&counts);
+            self.check_strong(&counts, &missing)?;
+            if !self.prune_weak(&counts, missing)? {
                 break;
             }
         }
@@ -62,23 +63,26 @@ impl Transaction<'_> {
     /// Brings the counts up to date with the rows as they are now.
     fn count_references(&self, counts: &mut Counts) {
         for (key, before) in &self.before {
-            let new = self.current(*key).map(|stored| stored.row.clone());
-            let counted = counts
-                .counted
-                .entry(*key)
-                .or_insert_with(|| before.as_ref().map(|old| old.row.clone()));
-            let old = std::mem::replace(counted, new.clone());
-            if let (Some(old), Some(new)) = (&old, &new)
-                && Arc::ptr_eq(old, new)
-            {
+            let references = &self.database.table(key.0).references;
+            if references.is_empty() {
                 continue;
             }
-            for column in &self.database.table(key.0).references {
-                let value = |row: &Option<Arc<Row>>| {
-                    row.as_ref()
-                        .and_then(|row| row.get(&column.column))
-                        .cloned()
-                };
+            let new = self.current(*key).map(|stored| &stored.row);
+            let old = match counts.counted.get(key) {
+                Some(counted) => counted.as_ref(),
+                None => before.as_ref().map(|old| &old.row),
+            };
+            let is_same = |it: &ReferenceColumn| {
+                let [old, new] = [old, new].map(|row| row?.get(&it.column));
+                old == new
+            };
+            if references.iter().all(is_same) {
+                continue;
+            }
+            let (old, new) = (old.cloned(), new.cloned());
+            counts.counted.insert(*key, new.clone());
+            for column in references {
+                let value = |row: &Option<Arc<Row>>| row.as_ref()?.get(&column.column).cloned();
                 let (old, new) = match (value(&old), value(&new)) {
                     (old, new) if old == new => continue,
                     // Large sets change by few elements: count only those.
@@ -118,20 +122,28 @@ impl Transaction<'_> {
 
     /// Removes non-root rows that nothing references; true if there were any.
     fn collect_garbage(&mut self, counts: &Counts) -> bool {
-        let touched = self.before.keys().chain(counts.strong.keys());
-        let garbage: BTreeSet<RowKey> = touched
+        // Other rows have at least the references that kept them before.
+        let lost = counts.strong.iter().filter(|(_, change)| **change < 0);
+        let garbage: BTreeSet<RowKey> = (self.before.keys().chain(lost.map(|(key, _)| key)))
             .filter(|key| !self.database.table(key.0).schema.is_root)
-            .filter(|key| self.current(**key).is_some() && self.strong_count(counts, **key) <= 0)
+            .filter(|key| self.strong_count(counts, **key) <= 0 && self.current(**key).is_some())
             .copied()
             .collect();
         garbage.iter().for_each(|key| self.write(*key, None));
         !garbage.is_empty()
     }
 
-    fn check_strong(&self, counts: &Counts) -> Result<(), Refusal> {
-        for key in self.before.keys().chain(counts.strong.keys()) {
+    /// Returns the rows that do not exist, among the touched ones and those with other references.
+    fn missing(&self, counts: &Counts) -> Vec<RowKey> {
+        let referenced = (counts.strong.keys()).chain(counts.weak.keys().map(|(target, _)| target));
+        let all = self.before.keys().chain(referenced).copied();
+        all.filter(|key| self.current(*key).is_none()).collect()
+    }
+
+    fn check_strong(&self, counts: &Counts, missing: &[RowKey]) -> Result<(), Refusal> {
+        for key in missing {
             let count = self.strong_count(counts, *key);
-            if count <= 0 || self.current(*key).is_some() {
+            if count <= 0 {
                 continue;
             }
             let target = self.database.table(key.0);
@@ -167,15 +179,10 @@ impl Transaction<'_> {
     }
 
     /// Removes weak references to missing rows; true if there were any.
-    fn prune_weak(&mut self, counts: &Counts) -> Result<bool, Refusal> {
-        let referenced = counts.weak.keys().map(|(target, _)| target);
-        let targets = self.before.keys().chain(referenced).copied();
-        let missing: BTreeSet<RowKey> = targets
-            .filter(|target| self.current(*target).is_none())
-            .collect();
+    fn prune_weak(&mut self, counts: &Counts, missing: Vec<RowKey>) -> Result<bool, Refusal> {
         // By source, because each change of a row copies its set of references.
         let mut sources: BTreeMap<RowKey, HashSet<RowKey>> = BTreeMap::new();
-        for target in missing {
+        for target in BTreeSet::from_iter(missing) {
             let all = || (target, (0, Uuid::nil()))..=(target, (usize::MAX, Uuid::max()));
             let committed = self.database.weak.range(all()).map(|(pair, _)| pair);
             let added = counts.weak.range(all()).map(|(pair, _)| pair);
@@ -249,7 +256,8 @@ impl Transaction<'_> {
     }
 
     fn check_max_rows(&self) -> Result<(), Refusal> {
-        let tables: BTreeSet<usize> = self.before.keys().map(|(table, _)| *table).collect();
+        let mut tables = Vec::from_iter(self.before.keys().map(|(table, _)| *table));
+        tables.dedup();
         for table in tables {
             let table = self.database.table(table);
             let rows = u64::try_from(table.rows.len()).unwrap_or(u64::MAX);
@@ -266,22 +274,36 @@ impl Transaction<'_> {
         Ok(())
     }
 
+    /// Returns whether a row has come, gone, or got other values in an index.
+    fn is_moved(&self, key: RowKey) -> bool {
+        match self.before.get(&key) {
+            None => false,
+            Some(None) => true,
+            Some(Some(old)) => self.current(key).is_none_or(|new| {
+                !(self.database.table(key.0)).are_indexed_alike(&old.row, &new.row)
+            }),
+        }
+    }
+
     fn check_indexes(&self) -> Result<(), Refusal> {
         let mut taken: HashMap<(usize, usize, IndexKey), Uuid> = HashMap::new();
         for key in self.before.keys() {
             let table = self.database.table(key.0);
-            let Some(stored) = table.rows.get(&key.1) else {
+            if table.indexes.is_empty() || !self.is_moved(*key) {
+                continue;
+            }
+            let Some(stored) = self.current(*key) else {
                 continue;
             };
             for (at, (columns, index)) in
                 table.schema.indexes.iter().zip(&table.indexes).enumerate()
             {
                 let values = table.index_key(columns, &stored.row);
-                // The index is from before this transaction, so its entries for touched rows may be
+                // The index is from before this transaction, so its entries for moved rows may be
                 // wrong. `taken` has the current values of those rows.
                 let holder = index
                     .get(&values)
-                    .filter(|holder| !self.before.contains_key(&(key.0, **holder)));
+                    .filter(|holder| !self.is_moved((key.0, **holder)));
                 let other = holder
                     .copied()
                     .or_else(|| taken.insert((key.0, at, values), key.1));
@@ -367,26 +389,31 @@ impl Transaction<'_> {
         }
         // All old index entries are removed before any new one is added, because rows may swap
         // values.
-        let mut rows = Vec::with_capacity(before.len());
-        for (key, old) in &before {
-            let table = database.table_mut(key.0);
-            let Some(old) = old else { continue };
-            for (columns, index) in table.layout.schema.indexes.iter().zip(&mut table.indexes) {
-                let values = table.layout.index_key(columns, &old.row);
-                if index.get(&values) == Some(&key.1) {
+        let rows = Vec::from_iter(before.into_iter().map(|(key, old)| {
+            let table = database.table(key.0);
+            let new = table.rows.get(&key.1).cloned();
+            RowDelta::new(key, table.layout.clone(), old, new)
+        }));
+        let moved = Vec::from_iter(rows.iter().filter(|it| match (&it.old, &it.new) {
+            (Some(old), Some(new)) => !it.layout.are_indexed_alike(&old.row, &new.row),
+            _ => true,
+        }));
+        for row in &moved {
+            let Some(old) = &row.old else { continue };
+            let indexes = &mut database.table_mut(row.table).indexes;
+            for (columns, index) in row.layout.schema.indexes.iter().zip(indexes) {
+                let values = row.layout.index_key(columns, &old.row);
+                if index.get(&values) == Some(&row.uuid) {
                     index.remove(&values);
                 }
             }
         }
-        for (key, old) in before {
-            let table = database.table_mut(key.0);
-            let new = table.rows.get(&key.1).cloned();
-            if let Some(new) = &new {
-                for (columns, index) in table.layout.schema.indexes.iter().zip(&mut table.indexes) {
-                    index.insert(table.layout.index_key(columns, &new.row), key.1);
-                }
+        for row in moved {
+            let Some(new) = &row.new else { continue };
+            let indexes = &mut database.table_mut(row.table).indexes;
+            for (columns, index) in row.layout.schema.indexes.iter().zip(indexes) {
+                index.insert(row.layout.index_key(columns, &new.row), row.uuid);
             }
-            rows.push(RowDelta::new(key, table.layout.clone(), old, new));
         }
         let derived = database
             .fingerprint

@@ -3,6 +3,7 @@
 //! Must not: evaluate a condition that was not checked against the schema.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 use uuid::Uuid;
 
@@ -18,7 +19,7 @@ pub(crate) fn check(table: &Table, condition: &Condition) -> Result<(), Refusal>
         return Ok(());
     }
     let kind = column_type(table, &condition.column)?;
-    let mut relaxed = kind.clone();
+    let (mut min, mut max) = (kind.min, kind.max);
     match condition.function {
         Function::Less | Function::LessOrEqual | Function::Greater | Function::GreaterOrEqual => {
             let numeric = matches!(kind.key.atom, AtomType::Integer | AtomType::Real);
@@ -31,20 +32,15 @@ pub(crate) fn check(table: &Table, condition: &Condition) -> Result<(), Refusal>
                     table.name
                 )));
             }
-            relaxed.min = 1;
+            min = 1;
         }
-        Function::Includes | Function::Excludes => {
-            relaxed.min = 0;
-            relaxed.max = None;
-        }
+        Function::Includes | Function::Excludes => (min, max) = (0, None),
         _ => {}
     }
     let len = condition.value.len();
-    let enough = u64::try_from(len).is_ok_and(|len| len >= u64::from(relaxed.min));
-    let fits = relaxed
-        .max
-        .is_none_or(|max| u32::try_from(len).is_ok_and(|len| len <= max));
-    let problem = match relaxed.check_kinds(&condition.value) {
+    let enough = u64::try_from(len).is_ok_and(|len| len >= u64::from(min));
+    let fits = max.is_none_or(|max| u32::try_from(len).is_ok_and(|len| len <= max));
+    let problem = match kind.check_kinds(&condition.value) {
         Err(misfit) => misfit.to_string(),
         Ok(()) if !(enough && fits) => format!("{len} elements are not a value of the column"),
         Ok(()) => return Ok(()),
@@ -56,15 +52,16 @@ pub(crate) fn check(table: &Table, condition: &Condition) -> Result<(), Refusal>
 }
 
 /// The type of a column, `_uuid` and `_version` included.
-pub(crate) fn column_type(table: &Table, column: &str) -> Result<ColumnType, Refusal> {
+pub(crate) fn column_type<'a>(table: &'a Table, column: &str) -> Result<&'a ColumnType, Refusal> {
+    static UUID: LazyLock<ColumnType> = LazyLock::new(|| ColumnType::scalar(BaseType::uuid()));
     if column == "_uuid" || column == "_version" {
-        return Ok(ColumnType::scalar(BaseType::uuid()));
+        return Ok(&UUID);
     }
     let schema = table
         .schema
         .column(column)
         .ok_or_else(|| Refusal::unknown_column(table, column))?;
-    Ok(schema.kind.clone())
+    Ok(&schema.kind)
 }
 
 /// Returns whether a checked condition holds for a row.

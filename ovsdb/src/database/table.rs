@@ -165,6 +165,12 @@ impl Layout {
         required.find(|(column, _)| row.get(column).is_none())
     }
 
+    /// Returns whether two rows have the same values in the columns of all indexes.
+    pub(crate) fn are_indexed_alike(&self, one: &Row, other: &Row) -> bool {
+        let mut columns = self.schema.indexes.iter().flatten();
+        columns.all(|it| self.value(one, it) == self.value(other, it))
+    }
+
     /// A row's values in the columns of an index.
     pub(crate) fn index_key(&self, index: &[Arc<str>], row: &Row) -> IndexKey {
         index

@@ -116,15 +116,16 @@ impl Map {
 
     /// Applies a difference: removes a pair that is there already, and sets any other.
     pub fn apply_difference(&self, difference: &Map) -> Map {
-        let kept = self
-            .as_slice()
-            .iter()
-            .filter(|(key, _)| !difference.contains_key(key));
-        let put = difference
-            .as_slice()
-            .iter()
-            .filter(|(key, value)| self.get(key) != Some(value));
-        kept.chain(put).cloned().collect()
+        let mut pairs = Vec::with_capacity(self.len().saturating_add(difference.len()));
+        let mut old = self.into_iter().peekable();
+        for pair in difference {
+            pairs.extend(std::iter::from_fn(|| old.next_if(|it| it.0 < pair.0)).cloned());
+            if old.next_if(|it| it.0 == pair.0) != Some(pair) {
+                pairs.push(pair.clone());
+            }
+        }
+        pairs.extend(old.cloned());
+        Map::from_sorted(pairs)
     }
 
     /// Returns the map without the pairs for which `is_removed` holds.
@@ -158,9 +159,11 @@ impl<K: Into<Atom>, V: Into<Atom>> FromIterator<(K, V)> for Map {
             .into_iter()
             .map(|(key, value)| (key.into(), value.into()))
             .collect();
-        pairs.reverse();
-        pairs.sort_by(|a, b| a.0.cmp(&b.0));
-        pairs.dedup_by(|b, a| a.0 == b.0);
+        if !pairs.is_sorted_by(|a, b| a.0 < b.0) {
+            pairs.reverse();
+            pairs.sort_by(|a, b| a.0.cmp(&b.0));
+            pairs.dedup_by(|b, a| a.0 == b.0);
+        }
         Map::from_sorted(pairs)
     }
 }
