@@ -48,8 +48,11 @@ impl From<[u8; 6]> for Mac {
 
 impl fmt::Display for Mac {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Mac([a, b, c, d, e, g]) = self;
-        write!(f, "{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{g:02x}")
+        let digit = |value: u8| b"0123456789abcdef".get(usize::from(value)).copied();
+        let bytes = (self.0).map(|it| [Some(b':'), digit(it >> 4), digit(it & 0xf)]);
+        let bytes = bytes.map(|it| it.map(Option::unwrap_or_default));
+        let text = bytes.as_flattened().get(1..).unwrap_or_default();
+        f.write_str(str::from_utf8(text).map_err(|_| fmt::Error)?)
     }
 }
 

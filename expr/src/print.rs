@@ -74,7 +74,7 @@ fn joined(f: &mut fmt::Formatter<'_>, members: &[Expr], operator: &str) -> fmt::
         }
         match member {
             Expr::And(_) | Expr::Or(_) => write!(f, "({member})")?,
-            _ => write!(f, "{member}")?,
+            _ => fmt::Display::fmt(member, f)?,
         }
     }
     Ok(())
@@ -156,6 +156,12 @@ struct Quoted<'a>(&'a str);
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("\"")?;
+        // Cookies hash this text, so each flow of a port prints its name.
+        let is_plain = |byte: u8| byte >= 0x20 && byte != b'"' && byte != b'\\';
+        if self.0.bytes().all(is_plain) {
+            f.write_str(self.0)?;
+            return f.write_str("\"");
+        }
         for character in self.0.chars() {
             match character {
                 '"' => f.write_str("\\\"")?,
