@@ -66,7 +66,6 @@ mod link;
 mod mirror;
 mod offer;
 mod patch;
-mod row_map;
 mod rows;
 mod watch;
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
+use weft_schema::internal::SmallMap;
 use weft_schema::internal::encryption::GUARD;
 use weft_schema::internal::holder::{AnyInterface, InterfaceBfd, LINK_OF};
 use weft_schema::internal::mirror::{LOCAL_SINK, TUNNEL_PREFIX};
@@ -24,24 +25,23 @@ use weft_untrusted::printable;
 use super::PROBLEM_MAX;
 use super::claims::Claims;
 use super::link::Links;
-use super::row_map::RowMap;
 use crate::maps::SetOrRemove as _;
 use crate::visits::CountedMap;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Rows {
-    pub(super) open_vswitch: RowMap<OpenVSwitch>,
-    pub(super) bridges: RowMap<Bridge>,
+    pub(super) open_vswitch: SmallMap<Uuid, OpenVSwitch>,
+    pub(super) bridges: SmallMap<Uuid, Bridge>,
     /// Only infrastructure.
-    pub(super) ports: RowMap<Port>,
+    pub(super) ports: SmallMap<Uuid, Port>,
     /// Only infrastructure.
-    pub(super) interfaces: RowMap<Interface>,
+    pub(super) interfaces: SmallMap<Uuid, Interface>,
     /// Further columns of these interfaces.
-    pub(super) bfd: RowMap<InterfaceBfd>,
-    pub(super) flow_tables: RowMap<FlowTable>,
-    pub(super) controllers: RowMap<Controller>,
-    pub(super) managers: RowMap<Manager>,
+    pub(super) bfd: SmallMap<Uuid, InterfaceBfd>,
+    pub(super) flow_tables: SmallMap<Uuid, FlowTable>,
+    pub(super) controllers: SmallMap<Uuid, Controller>,
+    pub(super) managers: SmallMap<Uuid, Manager>,
     /// Invalid rows, each with the reason. They count as deleted.
     pub(super) bad: BTreeMap<Uuid, String>,
     /// All ports of each bridge, sorted.
@@ -79,7 +79,7 @@ impl Rows {
                     let port = self.parse::<Port>(change);
                     self.set_interfaces(uuid, port.as_ref(), claims);
                     let port = port.filter(is_infrastructure_port);
-                    lists_have_changed |= port.is_some() || self.ports.contains_key(&uuid);
+                    lists_have_changed |= port.is_some() || self.ports.contains(&uuid);
                     store(port, uuid, &mut self.ports);
                 }
                 Interface::NAME => self.set_interface(change, claims),
@@ -103,8 +103,8 @@ impl Rows {
     fn is_whole(&self, change: &RowChange) -> bool {
         match &*change.table {
             Bridge::NAME => false,
-            Port::NAME => self.ports.contains_key(&change.uuid),
-            Interface::NAME => self.interfaces.contains_key(&change.uuid),
+            Port::NAME => self.ports.contains(&change.uuid),
+            Interface::NAME => self.interfaces.contains(&change.uuid),
             _ => true,
         }
     }
@@ -210,7 +210,7 @@ impl Rows {
         for (bridge, all) in self.bridges.values_mut().zip(self.all_ports.values()) {
             // The shorter list is searched in the longer one, since a node may have many bridges.
             bridge.ports = if all.len() < self.ports.len() {
-                let listed = all.iter().filter(|it| self.ports.contains_key(it));
+                let listed = all.iter().filter(|it| self.ports.contains(it));
                 listed.copied().collect()
             } else {
                 let listed = self.ports.keys().filter(|it| all.binary_search(it).is_ok());
@@ -248,7 +248,7 @@ impl Rows {
     }
 }
 
-fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut RowMap<T>) {
+fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut SmallMap<Uuid, T>) {
     rows.set_or_remove(uuid, row);
 }
 

@@ -63,6 +63,15 @@ impl<K: Ord, V> SmallMap<K, V> {
         self.get(key).is_some()
     }
 
+    /// Sets the value of a key, and returns the one before.
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        if let Some(known) = self.get_mut(&key) {
+            return Some(std::mem::replace(known, value));
+        }
+        self.get_or_insert(key, value);
+        None
+    }
+
     /// Returns the value of a key. Adds the key with this value if it is missing.
     #[expect(clippy::indexing_slicing, reason = "the entry was found or inserted")]
     pub fn get_or_insert(&mut self, key: K, value: V) -> &mut V {
@@ -127,6 +136,22 @@ impl<K: Ord, V> SmallMap<K, V> {
     /// The keys, sorted.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)
+    }
+
+    /// The values, sorted by key.
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// Like [`SmallMap::values`], to change them.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        let (few, many) = match &mut self.0 {
+            Form::One(one) => (std::slice::from_mut(one), None),
+            Form::Few(few) => (few.as_mut_slice(), None),
+            Form::Many(many) => (Default::default(), Some(many.values_mut())),
+        };
+        let few = few.iter_mut().map(|(_, value)| value);
+        few.chain(many.into_iter().flatten())
     }
 
     /// The lowest key.
@@ -233,6 +258,7 @@ impl<T: Ord> FromIterator<T> for SmallSet<T> {
         members.sort_unstable();
         members.dedup();
         SmallSet(SmallMap(match members.len() {
+            1 => Form::One(members.swap_remove(0)),
             0..=FEW => Form::Few(members.into_boxed_slice().into()),
             _ => Form::Many(members.into_iter().collect()),
         }))
@@ -263,16 +289,19 @@ mod tests {
                 prop_assert_eq!(map.get_mut(&key), model.get_mut(&key));
                 if step == 0 {
                     prop_assert_eq!(map.remove(&key), model.remove(&key));
+                } else if step == 1 {
+                    prop_assert_eq!(map.insert(key, key), model.insert(key, key));
                 } else {
                     let known = model.entry(key).or_insert(step);
                     prop_assert_eq!(&*map.get_or_insert(key, step), &*known);
                 }
                 prop_assert!(map.iter().eq(model.iter()));
+                prop_assert!(map.values_mut().eq(model.values_mut()));
                 prop_assert_eq!(map.first(), model.keys().next());
                 prop_assert_eq!(map.len(), model.len());
             }
             let rebuilt = model.into_iter().fold(SmallMap::default(), |mut all, (key, value)| {
-                all.get_or_insert(key, value);
+                all.insert(key, value);
                 all
             });
             prop_assert_eq!(map, rebuilt);

@@ -398,7 +398,7 @@ impl Pods {
                     request,
                     stored,
                 };
-                interfaces.get_or_insert(port.interface.clone(), Box::new(interface));
+                interfaces.insert(port.interface.clone(), Box::new(interface));
             }
         }
         self.changes.requests.insert(port);

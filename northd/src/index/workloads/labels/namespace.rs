@@ -78,8 +78,9 @@ impl Namespace {
         matches: impl Fn(&SelectorId) -> bool,
     ) {
         let known = self.groups.get_key_value(labels);
+        let is_new = known.is_none();
         let labels = known.map_or_else(|| Arc::new(labels.clone()), |(it, _)| Arc::clone(it));
-        if !self.groups.contains(&labels) {
+        if is_new {
             let under = |anchor| {
                 let selectors = self.selectors.iter_from((anchor, SelectorId(0)));
                 selectors.take_while(move |(it, _)| *it == anchor)
@@ -88,17 +89,16 @@ impl Namespace {
             let selectors = candidates.map(|(_, id)| *id).filter(matches);
             let group = Group {
                 digest: Digest::of(&labels),
-                pods: SmallSet::default(),
+                pods: SmallSet::from_iter([pod.clone()]),
                 selectors: selectors.collect(),
             };
-            self.groups.get_or_insert(Arc::clone(&labels), group);
+            self.groups.insert(Arc::clone(&labels), group);
             self.by_anchor
                 .extend(Anchor::of(&labels).map(|it| (it, Arc::clone(&labels))));
-        }
-        if let Some(group) = self.groups.get_mut(&labels) {
+        } else if let Some(group) = self.groups.get_mut(&labels) {
             group.pods.insert(pod.clone());
         }
-        self.pods.get_or_insert(pod.clone(), labels);
+        self.pods.insert(pod.clone(), labels);
     }
 
     pub(super) fn remove(&mut self, pod: &PodId) {
