@@ -40,6 +40,7 @@ mod absent;
 mod cell_set;
 mod cells;
 mod column;
+mod edges;
 mod index;
 mod reader;
 
@@ -51,7 +52,8 @@ use rustc_hash::FxHashMap;
 use weft_schema::internal::SmallMap;
 
 use absent::Absent;
-use cells::{Cells, Edges};
+use cells::{Cells, State};
+use edges::Edges;
 use index::{Index, KeyHash};
 
 pub(crate) use column::{Column, Typed};
@@ -59,9 +61,6 @@ pub(crate) use reader::Reader;
 
 /// Identifies a cell for as long as it exists.
 pub(crate) type CellId = u32;
-
-/// The cells that a computation has read, sorted. Those that did not exist are [`Absent`].
-type Reads = Box<[CellId]>;
 
 /// A program for the engine.
 pub(crate) trait Program: Debug + Sized + 'static {
@@ -142,7 +141,7 @@ pub(crate) enum Upkeep {
 pub(crate) enum Emission<Key, Member, Contribution> {
     /// A member of the relation under a key.
     Member(Key, Member),
-    /// A demand for a cell: the engine keeps it up to date, whether or not another cell reads it.
+    /// A demand for a computed cell: the engine keeps it up to date, even if no cell reads it.
     Demand(Key),
     /// A contribution to the program's own state.
     Contribution(Contribution),
@@ -186,7 +185,7 @@ pub(crate) struct Engine<P: Program> {
     /// By level: the cells that may have to change.
     queues: Vec<Vec<CellId>>,
     /// The cells that the running computations have read. One that another has started lists its
-    /// reads after those of the other.
+    /// reads after those of the other. Cells that did not exist are [`Absent`].
     reading: Vec<CellId>,
     /// No queue below this level has a cell.
     lowest: usize,
@@ -283,7 +282,7 @@ impl<P: Program> Engine<P> {
 
     /// The value of a cell, as of the last run.
     pub(crate) fn value<C: Typed<P>>(&self, cell: &C) -> Option<&C::Value> {
-        let id = self.index.find(&self.cells, &cell.to_key())?;
+        let id = self.index.find(&self.cells, &cell.clone().into_key())?;
         self.cells.value::<C>(id)
     }
 
@@ -320,9 +319,10 @@ impl<P: Program> Engine<P> {
         let id = self.index.find(&self.cells, key)?;
         let mut reader = Reader::new(self, id, key, None);
         let result = read(&mut reader);
-        let (reads, ..) = reader.finish();
-        let recorded = std::mem::replace(&mut self.edges(id).reads, reads);
-        self.replace_reads(id, recorded);
+        let (first_read, ..) = reader.finish();
+        let reads = self.reading.split_off(first_read);
+        let further = Vec::from_iter(only_in(&reads, self.edges(id).reads()).copied());
+        self.stop_reading(id, &further);
         Some(result)
     }
 
@@ -350,10 +350,10 @@ impl<P: Program> Engine<P> {
     }
 
     fn refresh(&mut self, id: CellId) {
-        let head = self.cells.head_mut(id);
-        if !std::mem::take(&mut head.is_queued) || head.is_free {
+        if self.cells.state(id) != State::Queued {
             return;
         }
+        self.cells.set_state(id, State::Current);
         match self.cells.kind(id) {
             Kind::Relation => self.settle(id),
             Kind::Computed => self.compute(id),
@@ -375,25 +375,32 @@ impl<P: Program> Engine<P> {
     }
 
     fn compute(&mut self, id: CellId) {
-        self.cells.head_mut(id).is_queued = false;
+        self.cells.set_state(id, State::Current);
         let key = self.cells.key(id);
         let old = self.cells.replace(id, None);
         self.computed += 1;
         let mut reader = Reader::new(self, id, &key, old.as_ref());
         let value = P::compute(&mut reader, &key);
-        let (reads, emitted, mut diagnostics) = reader.finish();
+        let (first_read, emitted, mut diagnostics) = reader.finish();
         diagnostics.sort();
         diagnostics.dedup();
-        self.replace_reads(id, reads);
+        let before = self.cells.edges(id).map_or(&[][..], Edges::reads);
+        let unread = Vec::from_iter(only_in(before, &self.reading[first_read..]).copied());
         self.replace_diagnostics(id, diagnostics);
-        let mut emitted: Vec<Emitted<P>> = emitted.into_iter().map(|it| self.resolve(it)).collect();
+        let mut emitted = self.resolve_all(emitted);
         // Contributions sort last. So none can drop a target before its member or demand has
         // arrived.
         emitted.sort();
         emitted.dedup();
-        let before = std::mem::take(&mut self.edges(id).emitted);
-        self.edges(id).emitted = emitted.as_slice().into();
-        let (added, removed) = difference(&before, emitted);
+        let edges = self.cells.edges_mut(id).expect(IS_COMPUTED);
+        let before = edges.take_emitted();
+        edges.set(&self.reading[first_read..], &emitted);
+        self.reading.truncate(first_read);
+        let removed = Vec::from_iter(only_in(&before, &emitted).cloned());
+        let added = match before.is_empty() {
+            true => emitted,
+            false => only_in(&emitted, &before).cloned().collect(),
+        };
         if value == old {
             self.cells.replace(id, old);
         } else {
@@ -403,23 +410,17 @@ impl<P: Program> Engine<P> {
             self.wake_readers(id);
         }
         self.emit_all(added, removed);
+        // Last, because a cell that only this one has read may be all that demands it.
+        self.stop_reading(id, &unread);
     }
 
-    /// Replaces the reads of a cell, and unregisters it from cells that it no longer reads.
-    /// [`Reader`] has registered it with the new ones.
-    fn replace_reads(&mut self, id: CellId, reads: Reads) {
-        let mut gone = std::mem::take(&mut self.edges(id).reads).into_vec();
-        gone.retain(|read| reads.binary_search(read).is_err());
-        self.edges(id).reads = reads;
-        self.stop_reading(id, &gone);
-    }
-
+    /// Unregisters a cell from those that it no longer reads. [`Reader`] has registered it.
     fn stop_reading(&mut self, reader: CellId, reads: &[CellId]) {
         for read in reads {
             if self.absent.remove(*read, reader) {
                 continue;
             }
-            self.cells.head_mut(*read).readers.remove(reader);
+            self.cells.readers_mut(*read).remove(reader);
             self.drop_if_dead(*read);
         }
     }
@@ -463,6 +464,28 @@ impl<P: Program> Engine<P> {
         self.apply(emitted, is_added);
     }
 
+    /// Like [`Engine::resolve`] for each. Searches once for a relation that gets a run of members.
+    fn resolve_all(&mut self, emissions: Vec<EmissionOf<P>>) -> Vec<Emitted<P>> {
+        let mut all = Vec::with_capacity(emissions.len());
+        let (mut emissions, mut known) = (emissions.into_iter().peekable(), None);
+        while let Some(emission) = emissions.next() {
+            let is_repeated = matches!(
+                (&emission, emissions.peek()),
+                (Emission::Member(key, _), Some(Emission::Member(next, _))) if key == next
+            );
+            let emitted = match (emission, known) {
+                (Emission::Member(_, member), Some(id)) => Emission::Member(id, member),
+                (emission, _) => self.resolve(emission),
+            };
+            known = match emitted {
+                Emission::Member(id, _) if is_repeated => Some(id),
+                _ => None,
+            };
+            all.push(emitted);
+        }
+        all
+    }
+
     /// Finds or creates the target of an emission.
     fn resolve(&mut self, emission: EmissionOf<P>) -> Emitted<P> {
         match emission {
@@ -490,8 +513,7 @@ impl<P: Program> Engine<P> {
 
     fn emit_member(&mut self, id: CellId, member: P::Member, is_added: bool) {
         let now = self.now;
-        let head = self.cells.head(id);
-        let is_unread = !head.is_queued && head.readers.is_empty();
+        let is_unread = self.cells.state(id) != State::Queued && self.cells.readers(id).is_empty();
         let members = self.cells.members_mut(id);
         let members = members.expect("members are emitted into relations only");
         // Most relations are filled before any cell reads them. Then no reader has to be queued,
@@ -518,11 +540,11 @@ impl<P: Program> Engine<P> {
     }
 
     fn emit_demand(&mut self, id: CellId, is_added: bool) {
-        let head = self.cells.head_mut(id);
+        let edges = self.edges(id);
         if is_added {
-            head.demand += 1;
+            edges.demand += 1;
         } else {
-            head.demand = head.demand.saturating_sub(1);
+            edges.demand = edges.demand.saturating_sub(1);
             self.drop_if_dead(id);
         }
     }
@@ -536,15 +558,14 @@ impl<P: Program> Engine<P> {
     }
 
     fn wake_readers(&mut self, id: CellId) {
-        let readers = std::mem::take(&mut self.cells.head_mut(id).readers);
+        let readers = std::mem::take(self.cells.readers_mut(id));
         readers.iter().for_each(|reader| self.queue(reader));
-        self.cells.head_mut(id).readers = readers;
+        *self.cells.readers_mut(id) = readers;
     }
 
     fn queue(&mut self, id: CellId) {
-        let head = self.cells.head_mut(id);
-        if !head.is_free && !head.is_queued {
-            head.is_queued = true;
+        if self.cells.state(id) == State::Current {
+            self.cells.set_state(id, State::Queued);
             let level = self.cells.level(id);
             self.queues[level].push(id);
             self.lowest = self.lowest.min(level);
@@ -574,7 +595,7 @@ impl<P: Program> Engine<P> {
     /// queued.
     fn current(&mut self, key: P::Key) -> CellId {
         let id = self.intern(key);
-        if self.cells.kind(id) == Kind::Computed && self.cells.head(id).is_queued {
+        if self.cells.kind(id) == Kind::Computed && self.cells.state(id) == State::Queued {
             self.compute(id);
         }
         id
@@ -583,9 +604,9 @@ impl<P: Program> Engine<P> {
     /// Drops a cell that nothing reads or demands, unless it is an input with a value or a relation
     /// with members.
     fn drop_if_dead(&mut self, id: CellId) {
-        let head = self.cells.head(id);
-        let is_read = || !head.readers.is_empty() && self.cells.upkeep(id) != Upkeep::Demanded;
-        if head.is_free || head.demand > 0 || is_read() {
+        let is_read = !self.cells.readers(id).is_empty();
+        let is_kept = is_read && self.cells.upkeep(id) != Upkeep::Demanded;
+        if is_kept || self.cells.state(id) == State::Free {
             return;
         }
         let is_needed = match self.cells.kind(id) {
@@ -595,7 +616,7 @@ impl<P: Program> Engine<P> {
             // An input is kept, because its value comes from outside. A computed value can be
             // computed again.
             Kind::Input => self.cells.has_value(id),
-            Kind::Computed => false,
+            Kind::Computed => self.edges(id).demand > 0,
         };
         if !is_needed {
             self.drop_cell(id);
@@ -605,7 +626,7 @@ impl<P: Program> Engine<P> {
     fn drop_cell(&mut self, id: CellId) {
         let (key, value) = (self.cells.key(id), self.cells.replace(id, None));
         let edges = self.cells.edges_mut(id).map(std::mem::take);
-        let Edges { reads, emitted } = edges.unwrap_or_default();
+        let mut edges = edges.unwrap_or_default();
         if let Some(members) = self.cells.members_mut(id) {
             *members = SmallMap::default();
         }
@@ -615,24 +636,25 @@ impl<P: Program> Engine<P> {
             self.program.replaced((id, &key), value.as_ref(), None);
         }
         self.replace_diagnostics(id, Vec::new());
-        self.stop_reading(id, &reads);
-        self.emit_all(Vec::new(), emitted.into_vec());
+        self.stop_reading(id, edges.reads());
+        self.emit_all(Vec::new(), edges.take_emitted());
     }
 
     fn edges(&mut self, id: CellId) -> &mut Edges<P> {
-        let edges = self.cells.edges_mut(id);
-        edges.expect("only computed cells read and emit")
+        self.cells.edges_mut(id).expect(IS_COMPUTED)
     }
 }
 
-/// Returns the items that are only in `new`, and those that are only in `old`. Both are sorted.
-fn difference<T: Clone + Ord>(old: &[T], mut new: Vec<T>) -> (Vec<T>, Vec<T>) {
-    let removed = old.iter().filter(|it| new.binary_search(it).is_err());
-    let removed = removed.cloned().collect();
-    new.retain(|it| old.binary_search(it).is_err());
-    (new, removed)
+/// Returns the items of one sorted list that another sorted list lacks.
+pub(crate) fn only_in<'a, T: Ord>(one: &'a [T], other: &[T]) -> impl Iterator<Item = &'a T> {
+    let mut other = other.iter().peekable();
+    one.iter().filter(move |item| {
+        while other.next_if(|it| it < item).is_some() {}
+        other.next_if_eq(item).is_none()
+    })
 }
 
+const IS_COMPUTED: &str = "only computed cells read, emit and are demanded";
 /// The numbers of cells are lower. Higher ones stand for [`Absent`] cells.
 const CELLS_MAX: CellId = 1 << 31;
 /// Entries that each queue keeps room for between runs.

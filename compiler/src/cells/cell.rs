@@ -670,7 +670,7 @@ macro_rules! table {
 
     // Flows.
 
-    /// The flows of a unit. Demands [`PlacedUnit`], unless each flow is for one known node.
+    /// The flows of a unit. Demands [`PlacedUnit`], unless all are for one known node.
     demanded CompiledUnit(unit: unit::Unit) -> Arc<unit::CompiledUnit> = unit::compile;
     /// Nodes with a port that ACLs apply to.
     relation PolicedNodes -> NodeName;

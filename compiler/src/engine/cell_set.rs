@@ -27,29 +27,25 @@ impl Default for CellSet {
 }
 
 impl CellSet {
-    /// Adds a cell. Returns true if it is new.
-    pub(super) fn insert(&mut self, cell: CellId) -> bool {
+    /// Adds a cell that is not in the set.
+    pub(super) fn add(&mut self, cell: CellId) {
+        debug_assert!(!self.contains(cell));
         let (len, array) = match self {
             CellSet::Few(len, few) => (len, &mut few[..]),
             CellSet::Several(len, several) => (len, &mut several[..]),
-            CellSet::Listed(list) if list.contains(&cell) => return false,
             CellSet::Listed(list) if list.len() < LISTED => {
                 if list.len() == list.capacity() {
                     list.reserve_exact(list.len() / 2);
                 }
-                list.push(cell);
-                return true;
+                return list.push(cell);
             }
             CellSet::Listed(list) => {
                 *self = CellSet::Many(Box::new(list.iter().copied().chain([cell]).collect()));
-                return true;
+                return;
             }
-            CellSet::Many(many) => return many.insert(cell),
+            CellSet::Many(many) => return many.extend([cell]),
         };
         let used = usize::from(*len);
-        if array[..used].contains(&cell) {
-            return false;
-        }
         if used < array.len() {
             array[used] = cell;
             *len += 1;
@@ -60,7 +56,11 @@ impl CellSet {
         } else {
             *self = CellSet::Listed(Box::new(array.iter().copied().chain([cell]).collect()));
         }
-        true
+    }
+
+    pub(super) fn contains(&self, cell: CellId) -> bool {
+        let (array, many) = self.parts();
+        array.contains(&cell) || many.is_some_and(|it| it.contains(&cell))
     }
 
     pub(super) fn remove(&mut self, cell: CellId) {
@@ -129,7 +129,10 @@ mod tests {
                         model.remove(&number);
                     }
                     _ => {
-                        prop_assert_eq!(readers.insert(number), model.insert(number));
+                        prop_assert_eq!(readers.contains(number), model.contains(&number));
+                        if model.insert(number) {
+                            readers.add(number);
+                        }
                     }
                 }
                 let mut all: Vec<CellId> = readers.iter().collect();

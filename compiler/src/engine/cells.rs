@@ -12,7 +12,8 @@ use weft_schema::internal::SmallMap;
 
 use super::cell_set::CellSet;
 use super::column::{Column, Typed};
-use super::{CELLS_MAX, CellId, Emitted, Kind, Program, Reads, Tally, Upkeep};
+use super::edges::Edges;
+use super::{CELLS_MAX, CellId, Kind, Program, Tally, Upkeep};
 
 /// See the [module](self).
 pub(super) struct Cells<P: Program> {
@@ -27,7 +28,8 @@ struct Block<P: Program> {
     level: usize,
     kind: Kind,
     upkeep: Upkeep,
-    heads: Vec<Head>,
+    states: Vec<State>,
+    readers: Vec<CellSet>,
     column: Column<P>,
     /// Empty unless the cells are relations.
     members: Vec<SmallMap<P::Member, Tally>>,
@@ -35,20 +37,13 @@ struct Block<P: Program> {
     edges: Vec<Edges<P>>,
 }
 
-/// The state that every kind of cell has.
-#[derive(Default)]
-pub(super) struct Head {
-    pub(super) readers: CellSet,
-    pub(super) demand: u32,
-    pub(super) is_queued: bool,
-    /// True if the cell was dropped. Its key stays until another cell gets the number.
-    pub(super) is_free: bool,
-}
-
-/// The dependencies and effects of a computed cell. Both lists are sorted.
-pub(super) struct Edges<P: Program> {
-    pub(super) reads: Reads,
-    pub(super) emitted: Box<[Emitted<P>]>,
+/// Whether a cell exists, and whether a run has to visit it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    Current,
+    Queued,
+    /// The cell was dropped. Its key stays until another cell gets the number.
+    Free,
 }
 
 /// The places for new cells of one level and kind.
@@ -73,7 +68,7 @@ impl<P: Program> Cells<P> {
         let (level, kind) = (P::level(&key), P::kind(&key));
         let vacancies = &mut self.vacancies[level][kind as usize];
         let id = vacancies.free.pop().unwrap_or_else(|| {
-            let has_room = |block: &usize| self.blocks[*block].heads.len() < BLOCK;
+            let has_room = |block: &usize| self.blocks[*block].states.len() < BLOCK;
             let number = vacancies.block.filter(has_room).unwrap_or_else(|| {
                 self.blocks.push(Block::new(&key));
                 self.blocks.len() - 1
@@ -83,14 +78,15 @@ impl<P: Program> Cells<P> {
             (id.ok().filter(|it| *it < CELLS_MAX)).expect("fewer than 2^31 cells fit in memory")
         });
         let (block, at) = self.place_mut(id);
-        block.heads[at] = Head::default();
+        block.states[at] = State::Current;
+        block.readers[at] = CellSet::default();
         block.column.set_key(at, key);
         id
     }
 
     /// Frees the number of a cell. The caller has taken its value, members and edges.
     pub(super) fn remove(&mut self, id: CellId) {
-        self.head_mut(id).is_free = true;
+        self.set_state(id, State::Free);
         self.freed.push(id);
     }
 
@@ -114,14 +110,24 @@ impl<P: Program> Cells<P> {
         self.place(id).0.upkeep
     }
 
-    pub(super) fn head(&self, id: CellId) -> &Head {
+    pub(super) fn state(&self, id: CellId) -> State {
         let (block, at) = self.place(id);
-        &block.heads[at]
+        block.states[at]
     }
 
-    pub(super) fn head_mut(&mut self, id: CellId) -> &mut Head {
+    pub(super) fn set_state(&mut self, id: CellId, state: State) {
         let (block, at) = self.place_mut(id);
-        &mut block.heads[at]
+        block.states[at] = state;
+    }
+
+    pub(super) fn readers(&self, id: CellId) -> &CellSet {
+        let (block, at) = self.place(id);
+        &block.readers[at]
+    }
+
+    pub(super) fn readers_mut(&mut self, id: CellId) -> &mut CellSet {
+        let (block, at) = self.place_mut(id);
+        &mut block.readers[at]
     }
 
     pub(super) fn key(&self, id: CellId) -> P::Key {
@@ -170,6 +176,12 @@ impl<P: Program> Cells<P> {
     }
 
     /// `None` unless the cell is computed.
+    pub(super) fn edges(&self, id: CellId) -> Option<&Edges<P>> {
+        let (block, at) = self.place(id);
+        block.edges.get(at)
+    }
+
+    /// `None` unless the cell is computed.
     pub(super) fn edges_mut(&mut self, id: CellId) -> Option<&mut Edges<P>> {
         let (block, at) = self.place_mut(id);
         block.edges.get_mut(at)
@@ -191,7 +203,8 @@ impl<P: Program> Block<P> {
             level: P::level(key),
             kind: P::kind(key),
             upkeep: P::upkeep(key),
-            heads: Vec::new(),
+            states: Vec::new(),
+            readers: Vec::new(),
             column: P::column(key),
             members: Vec::new(),
             edges: Vec::new(),
@@ -205,17 +218,9 @@ impl<P: Program> Block<P> {
             Kind::Computed => self.edges.push(Edges::default()),
             Kind::Relation => self.members.push(SmallMap::default()),
         }
-        self.heads.push(Head::default());
-        self.heads.len() - 1
-    }
-}
-
-impl<P: Program> Default for Edges<P> {
-    fn default() -> Self {
-        Edges {
-            reads: Box::default(),
-            emitted: Box::default(),
-        }
+        self.readers.push(CellSet::default());
+        self.states.push(State::Free);
+        self.states.len() - 1
     }
 }
 

@@ -9,7 +9,7 @@ use std::any::Any;
 use super::Program;
 
 /// The key of one type of cell, without the enum around it.
-pub(crate) trait Typed<P: Program>: Sized + Send + Sync + 'static {
+pub(crate) trait Typed<P: Program>: Clone + Send + Sync + 'static {
     /// The value of such a cell.
     type Value: Clone + Send + Sync + 'static;
 
@@ -17,7 +17,7 @@ pub(crate) trait Typed<P: Program>: Sized + Send + Sync + 'static {
     fn from_key(key: P::Key) -> Option<Self>;
 
     /// Returns the key for the engine.
-    fn to_key(&self) -> P::Key;
+    fn into_key(self) -> P::Key;
 
     /// Returns whether `key` is this key.
     fn is(&self, key: &P::Key) -> bool;
@@ -89,7 +89,7 @@ impl<P: Program, C: Typed<P>> Erased<P> for Entries<P, C> {
     }
 
     fn key(&self, at: usize) -> P::Key {
-        self.0[at].0.to_key()
+        self.0[at].0.clone().into_key()
     }
 
     fn has_key(&self, at: usize, key: &P::Key) -> bool {

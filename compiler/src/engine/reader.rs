@@ -8,8 +8,9 @@
 
 use weft_schema::internal::SmallMap;
 
+use super::edges::Edges;
 use super::index::KeyHash;
-use super::{CellId, Emission, EmissionOf, Engine, Program, Reads, Tally, Typed, Upkeep};
+use super::{CellId, Emission, EmissionOf, Engine, Program, Tally, Typed, Upkeep};
 
 /// Access to other cells for one computation of one cell.
 pub(crate) struct Reader<'a, P: Program> {
@@ -42,14 +43,14 @@ impl<'a, P: Program> Reader<'a, P> {
         }
     }
 
-    pub(super) fn finish(self) -> (Reads, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
-        let all = &mut self.engine.reading[self.first_read..];
-        all.sort_unstable();
-        let distinct = || all.chunk_by(CellId::eq).map(|it| it[0]);
-        let mut reads = Vec::with_capacity(distinct().count());
-        reads.extend(distinct());
-        self.engine.reading.truncate(self.first_read);
-        (reads.into(), self.emitted, self.diagnostics)
+    /// Sorts the reads, and returns their position in [`Engine::reading`]. The caller removes them.
+    pub(super) fn finish(self) -> (usize, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
+        let reading = &mut self.engine.reading;
+        reading[self.first_read..].sort_unstable();
+        let mut last = None;
+        let repeated = reading.extract_if(self.first_read.., |it| last.replace(*it) == Some(*it));
+        repeated.for_each(drop);
+        (self.first_read, self.emitted, self.diagnostics)
     }
 
     /// The program. A computation may depend on those parts of its state that never change.
@@ -70,7 +71,7 @@ impl<'a, P: Program> Reader<'a, P> {
 
     /// The value of a cell.
     pub(crate) fn value<C: Typed<P>>(&mut self, cell: C) -> Option<&C::Value> {
-        let id = self.look_up(cell.to_key());
+        let id = self.look_up(cell.into_key());
         self.engine.cells.value::<C>(id)
     }
 
@@ -103,11 +104,20 @@ impl<'a, P: Program> Reader<'a, P> {
     fn look_up(&mut self, key: P::Key) -> CellId {
         self.check_level(&key);
         let id = self.engine.current(key);
-        let reads = self.engine.reading[self.first_read..].iter();
-        if !reads.rev().take(RECENT_READS).any(|it| *it == id) {
-            self.engine.reading.push(id);
-            // Recorded at once, so that the cell is not dropped while it is in use.
-            self.engine.cells.head_mut(id).readers.insert(self.id);
+        let Engine { cells, reading, .. } = &mut *self.engine;
+        let recent = reading.len().saturating_sub(RECENT_READS);
+        if reading[recent.max(self.first_read)..].contains(&id) {
+            return id;
+        }
+        reading.push(id);
+        // Recorded at once, so that the cell is not dropped while it is in use. Its list of readers
+        // may be long, so this cell's own lists decide whether it is in there.
+        let before = cells.edges(self.id).map_or(&[][..], Edges::reads);
+        if before.binary_search(&id).is_err() {
+            let readers = cells.readers_mut(id);
+            if recent <= self.first_read || !readers.contains(self.id) {
+                readers.add(self.id);
+            }
         }
         id
     }

@@ -44,8 +44,8 @@ impl Typed<Arithmetic> for Key {
         Some(key)
     }
 
-    fn to_key(&self) -> Key {
-        *self
+    fn into_key(self) -> Key {
+        self
     }
 
     fn is(&self, key: &Key) -> bool {

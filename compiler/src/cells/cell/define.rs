@@ -82,8 +82,8 @@ macro_rules! define_cells {
                     }
                 }
 
-                fn to_key(&self) -> Key {
-                    self.clone().into()
+                fn into_key(self) -> Key {
+                    self.into()
                 }
 
                 fn is(&self, key: &Key) -> bool {
