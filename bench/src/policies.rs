@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use weft_compiler::internal::{Update, apply_update};
+use weft_compiler::internal::{Update, apply_updates};
 use weft_compiler::{Compilation, Compiler, NodeName};
 use weft_northd::index::{Config, Index, Object};
 use weft_northd::internal::translate;
@@ -185,15 +185,16 @@ impl FirstNode {
 
     /// Compiles changes in which all ports are new.
     fn compile(&mut self, changes: Vec<RowUpdate>) -> Result<Compilation> {
-        for change in changes {
-            if let RowUpdate::LogicalSwitchPort(_, Some(port)) = &change
+        for change in &changes {
+            if let RowUpdate::LogicalSwitchPort(_, Some(port)) = change
                 && let Some(node) = port.options.get(keys::REQUESTED_CHASSIS)
                 && let Some(binding) = self.nodes.attach(&port.name, node)?
             {
                 self.compiler.apply(binding);
             }
-            apply_update(&mut self.compiler, Update::Nb(change));
         }
+        let rows = changes.into_iter().map(Update::Nb);
+        apply_updates(&mut self.compiler, rows.collect());
         Ok(self.compiler.compile())
     }
 

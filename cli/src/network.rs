@@ -9,7 +9,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
-use weft_compiler::internal::{Update, apply_update};
+use weft_compiler::internal::{Update, apply_updates};
 use weft_compiler::{Compilation, Compiler, Options};
 use weft_inspect::internal::{Facts, begin_compilation, facts_of, with_nodes};
 use weft_inspect::{Observer, Query};
@@ -59,9 +59,7 @@ pub(crate) async fn answer(database: &Database, query: &Query) -> Result<Facts> 
 
 fn compile(inputs: Vec<Update>) -> (Compiler, Compilation) {
     let mut compiler = Compiler::new(Options::default());
-    for input in inputs {
-        apply_update(&mut compiler, input);
-    }
+    apply_updates(&mut compiler, inputs);
     let compilation = compiler.compile();
     for diagnostic in compiler.diagnostics() {
         tracing::warn!("{diagnostic}");

@@ -29,7 +29,7 @@ use crate::output::compilation::nodes::Nodes;
 use crate::output::compilation::unit::Unit;
 use crate::output::compilation::{Compilation, CompiledFlow, NodeState, Statistics};
 use crate::policy::reuse::Reuse;
-use crate::update::Update;
+use crate::update::{Update, by_namespace};
 
 /// The incremental compiler. The same inputs give the same flows, in any order. There is one
 /// exception: if two rows claim the same value, such as an address, [`Options::is_first_come`] lets
@@ -103,6 +103,7 @@ impl Compiler {
     ) -> (Compilation, BTreeMap<NodeName, T>) {
         self.frozen_flows = FrozenFlows::default();
         self.engine.run();
+        self.engine.program_mut().units.settle();
         self.reuse.compare(&self.engine);
         let engine = &mut self.engine;
         let mut changed = BTreeMap::new();
@@ -150,6 +151,11 @@ impl Compiler {
     pub(crate) fn engine(&self) -> &Engine {
         &self.engine
     }
+}
+
+/// Like [`apply_update`] for each input, in an order that makes a large compilation faster.
+pub fn apply_updates(compiler: &mut Compiler, updates: Vec<Update>) {
+    by_namespace(updates).for_each(|update| apply_update(compiler, update));
 }
 
 /// Records an input. This is cheap, because all work is deferred to [`Compiler::compile`].

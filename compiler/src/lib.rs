@@ -66,8 +66,8 @@ pub use trace::view::View;
 pub mod internal {
     pub use crate::cells::cell::{Assignments, HolderChanges};
     pub use crate::compiler::{
-        apply_update, bandwidth_meter, compile_updates, host_blocks, is_bandwidth_meter, packed,
-        take_assignments, take_holder_changes, whole_update,
+        apply_update, apply_updates, bandwidth_meter, compile_updates, host_blocks,
+        is_bandwidth_meter, packed, take_assignments, take_holder_changes, whole_update,
     };
     pub use crate::edge::gateway_port::takeover::Takeover;
     pub use crate::edge::holder::claim::read_claim;

@@ -77,9 +77,9 @@ pub struct Delivery {
     pub(crate) layers: Option<Arc<NodeLayers>>,
     /// The node's own flows to install, or to remove (`None`).
     pub flows: FxHashMap<EncodedKey, Option<Arc<CompiledFlow>>>,
-    /// Takes the place of `flows` until a second compilation follows. At a start, the maps of all
-    /// nodes would take more memory than their flows.
-    pub(crate) listed_flows: Vec<FlowChange>,
+    /// Takes the place of `flows` from the first compilation until a second follows. At a start,
+    /// the maps of all nodes would take more memory than their flows.
+    pub(crate) first_flows: Vec<Arc<CompiledFlow>>,
     /// The node's own groups to install, or to remove (`None`).
     pub groups: BTreeMap<u32, Option<Arc<CompiledGroup>>>,
     /// Meters to install, or to remove (`None`).
@@ -137,26 +137,24 @@ impl Delivery {
             .extend(update.directives);
         self.inherited.extend(update.inherited);
         self.reused.extend(update.reused);
-        let mut delta = update.delta;
-        if self.flows.is_empty() && self.listed_flows.is_empty() {
-            self.listed_flows = std::mem::take(&mut delta.flows);
+        if self.flows.is_empty() && self.first_flows.is_empty() {
+            self.first_flows = update.first_flows;
+        } else {
+            self.merge(update.first_flows.into_iter().map(FlowChange::Put));
         }
-        self.add(delta, generation);
+        self.add(update.delta, generation);
     }
 
     /// Returns the node's own flows to install, or to remove (`None`).
     pub(crate) fn own_flows(&self) -> impl Iterator<Item = OwnFlow<'_>> {
         let merged = self.flows.iter().map(|(key, flow)| (key, flow.as_ref()));
-        self.listed_flows.iter().map(own_flow).chain(merged)
+        let first = self.first_flows.iter().map(|it| (it.key(), Some(it)));
+        first.chain(merged)
     }
 
     /// Adds changes. A later change of a key replaces an earlier one.
     pub fn add(&mut self, delta: NodeDelta, generation: Option<u64>) {
-        if !delta.flows.is_empty() {
-            let listed = std::mem::take(&mut self.listed_flows);
-            let changes = listed.iter().chain(&delta.flows).map(own_flow);
-            (self.flows).extend(changes.map(|(key, flow)| (key.clone(), flow.cloned())));
-        }
+        self.merge(delta.flows.into_iter());
         for change in delta.groups {
             match change {
                 GroupChange::Put(group) => self.groups.insert(group.id, Some(group)),
@@ -171,16 +169,21 @@ impl Delivery {
         }
         self.generation = generation.or(self.generation);
     }
+
+    fn merge(&mut self, changes: impl ExactSizeIterator<Item = FlowChange>) {
+        if changes.len() == 0 {
+            return;
+        }
+        let first = std::mem::take(&mut self.first_flows).into_iter();
+        let all = first.map(FlowChange::Put).chain(changes);
+        self.flows.extend(all.map(|change| match change {
+            FlowChange::Put(flow) => (flow.key().clone(), Some(flow)),
+            FlowChange::Remove(key) => (key, None),
+        }));
+    }
 }
 
 type OwnFlow<'a> = (&'a EncodedKey, Option<&'a Arc<CompiledFlow>>);
-
-fn own_flow(change: &FlowChange) -> OwnFlow<'_> {
-    match change {
-        FlowChange::Put(flow) => (flow.key(), Some(flow)),
-        FlowChange::Remove(key) => (key, None),
-    }
-}
 
 /// Contents for the OVSDB session.
 #[derive(Debug, Default)]
@@ -241,8 +244,10 @@ mod tests {
         });
         let mut delivery = Delivery::default();
         for (flows, merged) in [(vec![&old, &other], 0), (vec![], 0), (vec![&new], 2)] {
-            let mut update = NodeUpdate::default();
-            update.delta.flows = flows.into_iter().cloned().map(FlowChange::Put).collect();
+            let update = NodeUpdate {
+                first_flows: flows.into_iter().cloned().collect(),
+                ..NodeUpdate::default()
+            };
             delivery.update(update, None);
             assert_eq!(
                 (delivery.own_flows().count(), delivery.flows.len()),

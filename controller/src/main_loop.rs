@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use weft_compiler::internal::{
-    MirrorTunnels, NodeUpdate, Update, Watches, apply_update, compile_updates, whole_update,
+    MirrorTunnels, NodeUpdate, Update, Watches, apply_updates, compile_updates, whole_update,
 };
 use weft_compiler::{Compilation, Compiler, Diagnostic, NodeName};
 use weft_inspect::Observer;
@@ -609,9 +609,7 @@ impl Main {
         self.compiling = Some(tokio::task::spawn_blocking(move || {
             let _entered = span.entered();
             let started = Instant::now();
-            for input in inputs {
-                apply_update(&mut compiler, input);
-            }
+            apply_updates(&mut compiler, inputs);
             let (compilation, updates) = compile_updates(&mut compiler);
             Compiled {
                 compiler,
@@ -642,8 +640,10 @@ impl Main {
         for diagnostic in compilation.diagnostics_added {
             self.problems.add(diagnostic);
         }
-        let deltas = updates.values().map(|it| &it.delta);
-        let changed: usize = deltas.map(|it| it.flows.len() + it.groups.len()).sum();
+        let changed = updates.values();
+        let changed =
+            changed.map(|it| it.first_flows.len() + it.delta.flows.len() + it.delta.groups.len());
+        let changed: usize = changed.sum();
         tracing::debug!(
             units = compilation.statistics.units_compiled,
             encoded = compilation.statistics.flows_encoded,

@@ -478,7 +478,7 @@ impl Session {
             }
         }
         self.markers.have_groups_changed |= !delivery.groups.is_empty();
-        self.flows.expect(delivery.listed_flows.len());
+        self.flows.expect(delivery.first_flows.len());
         for (key, flow) in delivery.own_flows() {
             self.markers.have_flows_changed = true;
             let old = self.flows.own(key).map(|it| &**it);

@@ -343,47 +343,42 @@ impl Action {
         }
     }
 
-    /// Returns the action as Open vSwitch returns it in a dump. `None` if it writes no bits: Open
-    /// vSwitch drops it.
-    #[must_use]
-    pub(crate) fn canonical(self) -> Option<Action> {
-        Some(match self {
-            Action::Output(PortNo::CONTROLLER) => Action::OutputController { max_len: 65535 },
-            Action::SetField { mask: 0, .. } => return None,
+    /// Gives the action the form in which Open vSwitch returns it in a dump. Returns false if it
+    /// writes no bits: Open vSwitch drops it.
+    fn make_canonical(&mut self) -> bool {
+        match self {
+            Action::Output(PortNo::CONTROLLER) => {
+                *self = Action::OutputController { max_len: 65535 };
+            }
+            Action::SetField { mask: 0, .. } => return false,
             Action::SetField { field, value, mask } => {
-                let mask = field.normal_mask(mask);
-                Action::SetField {
-                    field,
-                    value: value & mask,
-                    mask,
-                }
+                *mask = field.normal_mask(*mask);
+                *value &= *mask;
             }
             Action::ResubmitFrom {
                 in_port,
                 table,
                 original_direction,
-            } => wire::resubmit(in_port, table, original_direction),
-            Action::Note(mut bytes) => {
+            } => *self = wire::resubmit(*in_port, *table, *original_direction),
+            Action::Note(bytes) => {
                 let padded = bytes
                     .len()
                     .saturating_add(2)
                     .next_multiple_of(8)
                     .saturating_sub(2);
                 bytes.resize(padded, 0);
-                Action::Note(bytes)
             }
-            Action::Clone(actions) => Action::Clone(canonical_list(actions)),
-            Action::WriteActions(actions) => Action::WriteActions(canonical_list(actions)),
-            Action::Ct(ct) => Action::Ct(Ct {
-                actions: canonical_list(ct.actions),
-                ..ct
-            }),
-            other => other,
-        })
+            Action::Clone(actions)
+            | Action::WriteActions(actions)
+            | Action::Ct(Ct { actions, .. }) => actions.retain_mut(Action::make_canonical),
+            _ => {}
+        }
+        true
     }
 }
 
 /// Returns a list of actions as Open vSwitch returns it in a dump.
-pub(crate) fn canonical_list(actions: Vec<Action>) -> Vec<Action> {
-    actions.into_iter().filter_map(Action::canonical).collect()
+pub(crate) fn canonical_list(mut actions: Vec<Action>) -> Vec<Action> {
+    actions.retain_mut(Action::make_canonical);
+    actions
 }

@@ -28,7 +28,7 @@ use crate::message::kind;
 use crate::wire::{Reader, Writer};
 
 use packed::Packed;
-pub use packed::{PackedFlow, Packer};
+pub use packed::{PackedFlow, Packer, Traits};
 
 /// A canonical flow as the OFPT_FLOW_MOD message that adds or replaces it, with transaction ID 0.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -147,7 +147,7 @@ fn decode(message: &[u8]) -> Flow {
 
 impl PartialEq for EncodedKey {
     fn eq(&self, other: &EncodedKey) -> bool {
-        self.0.key_hash == other.0.key_hash && self.0.compare(&other.0, Packed::key).is_eq()
+        self.0.key_hash == other.0.key_hash && self.cmp(other).is_eq()
     }
 }
 

@@ -123,7 +123,7 @@ pub mod internal {
     pub use crate::bundle::{append_bundled, check_bundled_length};
     #[cfg(feature = "io")]
     pub use crate::connection::undecoded::{has_message, receive_undecoded};
-    pub use crate::encoded::{PackedFlow, Packer};
+    pub use crate::encoded::{PackedFlow, Packer, Traits};
     pub use crate::multipart::listing::{Listed, Listing};
     pub use crate::multipart::statistics::{PortStats, Statistics};
 }

@@ -213,7 +213,9 @@ impl Writer {
 
     /// Writes the lowest `count` bytes of a number, big-endian.
     pub(crate) fn number(&mut self, value: u128, count: usize) {
-        self.zeros(count.saturating_sub(16));
+        if count > 16 {
+            self.zeros(count.saturating_sub(16));
+        }
         let bytes = value.to_be_bytes();
         self.bytes.put_slice(
             bytes

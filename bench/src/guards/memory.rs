@@ -7,13 +7,14 @@
 
 use std::collections::BTreeMap;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{env, thread};
 
 use serde_json::{from_value, json};
-use weft_compiler::internal::{Update, apply_update, compile_updates};
+use weft_compiler::internal::{Update, apply_updates, compile_updates};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
-use weft_compiler::{Binding, CompiledFlow, Compiler, FlowChange, Node, NodeName, Ofport};
+use weft_compiler::{Binding, CompiledFlow, Compiler, Node, NodeName, Ofport};
 use weft_controller::session::ledger::Ledger;
 use weft_inspect::Observer;
 use weft_northd::index::{Config, HostConfig, Object};
@@ -75,7 +76,7 @@ fn costs(namespaces: usize) -> Costs {
     });
     let mut compiler = Compiler::new(OPTIONS);
     let (compilation, updates) = costs.count("compiler", || {
-        (inputs.iter()).for_each(|input| apply_update(&mut compiler, input.clone()));
+        apply_updates(&mut compiler, inputs.clone());
         compile_updates(&mut compiler)
     });
     assert_eq!(compilation.diagnostics_added, []);
@@ -86,7 +87,7 @@ fn costs(namespaces: usize) -> Costs {
     assert!(hidden <= HIDDEN_MAX, "a node hides {hidden} shared flows");
     observer.compiled(&compilation, Duration::ZERO);
     let ledgers = costs.count("ledgers", || {
-        Vec::from_iter(updates.values().map(|it| fill(&it.delta.flows)))
+        Vec::from_iter(updates.values().map(|it| fill(&it.first_flows)))
     });
     let flows = ledgers.iter().map(|it| it.counts().installed);
     assert!(
@@ -185,12 +186,10 @@ fn store(rows: &[Row]) -> (Database, Vec<Update>) {
 }
 
 /// Returns the ledger of a switch that was empty, and has got these flows.
-fn fill(flows: &[FlowChange]) -> Ledger<CompiledFlow> {
+fn fill(flows: &[Arc<CompiledFlow>]) -> Ledger<CompiledFlow> {
     let mut ledger = Ledger::default();
-    for change in flows {
-        if let FlowChange::Put(flow) = change {
-            ledger.want(flow.key(), Some(flow.clone()));
-        }
+    for flow in flows {
+        ledger.want(flow.key(), Some(flow.clone()));
     }
     ledger.plan().iter().for_each(|it| ledger.applied(it));
     assert!(ledger.plan().is_empty());

@@ -1,11 +1,12 @@
 //! Nodes and their bound interfaces, as the controller reports them.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Name of a node.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct NodeName(Arc<str>);
 
 impl NodeName {
@@ -19,6 +20,22 @@ impl NodeName {
     #[must_use]
     pub fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)
+    }
+}
+
+impl Ord for NodeName {
+    fn cmp(&self, other: &NodeName) -> Ordering {
+        // Two versions of a list of nodes mostly have the same copies of their names.
+        match Arc::ptr_eq(&self.0, &other.0) {
+            true => Ordering::Equal,
+            false => self.0.cmp(&other.0),
+        }
+    }
+}
+
+impl PartialOrd for NodeName {
+    fn partial_cmp(&self, other: &NodeName) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -65,7 +65,7 @@ impl Compiler {
     pub fn subject_of_group(&self, id: u32) -> Option<Subject> {
         let mut units = self.engine().units();
         let (unit, _) = units.find(|(_, unit)| {
-            let mut groups = unit.parts.iter().flat_map(|(_, it)| &it.groups);
+            let mut groups = unit.parts.entries().flat_map(|it| &it.groups);
             groups.any(|group| group.id == id)
         })?;
         Some(self.subject(unit))

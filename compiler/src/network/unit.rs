@@ -60,8 +60,10 @@ pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
 /// Compiles the flows and groups of a unit. `None` if it has none.
 pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<CompiledUnit>> {
     reader.count_unit();
-    let mut compiled = write(reader, &unit).finish(reader)?;
-    placement::request(reader, unit, &mut compiled);
+    let compiled = write(reader, &unit).finish(reader)?;
+    if compiled.parts.need_placement() {
+        reader.demand(cell::PlacedUnit(unit));
+    }
     Some(Arc::new(compiled))
 }
 

@@ -5,10 +5,10 @@
 //! nodes have are also listed once, in a layer (`compilation/layers.rs`).
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use once_cell::race::OnceBox;
 use openflow_rs::internal::{PackedFlow, Packer, check_bundled_length};
 use openflow_rs::{
     Action, BundleAdd, CtFlush, EncodeError, EncodedKey, Flow, Group, Message, Meter, MeterCommand,
@@ -38,10 +38,12 @@ pub use node_state::NodeState;
 #[derive(Debug)]
 pub struct CompiledFlow {
     pub(crate) packed: PackedFlow,
-    traits: Traits,
     /// Empty unless a user of the public API has called [`CompiledFlow::add`].
-    message: OnceLock<Box<Bytes>>,
+    message: OnceBox<Bytes>,
 }
+
+// With the counts of its `Arc`, a flow fills one line of the cache.
+const _: () = assert!(size_of::<CompiledFlow>() <= 48);
 
 impl PartialEq for CompiledFlow {
     fn eq(&self, other: &CompiledFlow) -> bool {
@@ -51,32 +53,6 @@ impl PartialEq for CompiledFlow {
 
 impl Eq for CompiledFlow {}
 
-/// Facts about a flow's actions that are needed without decoding it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Traits {
-    /// The meter that limits its packets, or those that it sends to the controller.
-    meter: Option<NonZeroU32>,
-    translates: bool,
-    is_conjunctive: bool,
-}
-
-impl Traits {
-    fn of(flow: &Flow) -> Traits {
-        let mut meters = flow.actions.iter().filter_map(|action| match action {
-            Action::Controller(controller) => controller.meter,
-            Action::Meter(meter) => Some(*meter),
-            _ => None,
-        });
-        let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
-        let counts = |action: &Action| matches!(action, Action::Conjunction { .. });
-        Traits {
-            meter: meters.next().and_then(NonZeroU32::new),
-            translates: flow.actions.iter().any(commits),
-            is_conjunctive: !flow.actions.is_empty() && flow.actions.iter().all(counts),
-        }
-    }
-}
-
 impl CompiledFlow {
     /// Encodes a flow.
     ///
@@ -84,18 +60,16 @@ impl CompiledFlow {
     /// Those of [`Flow::add`].
     pub fn new(flow: Flow) -> Result<CompiledFlow, EncodeError> {
         Ok(CompiledFlow {
-            traits: Traits::of(&flow),
             packed: PackedFlow::alone(flow)?,
-            message: OnceLock::new(),
+            message: OnceBox::new(),
         })
     }
 
     /// Like [`CompiledFlow::new`], but shares bytes with similar flows of the packer.
     fn packed_by(packer: &mut Packer, flow: Flow) -> Result<CompiledFlow, EncodeError> {
         Ok(CompiledFlow {
-            traits: Traits::of(&flow),
             packed: packer.pack(flow)?,
-            message: OnceLock::new(),
+            message: OnceBox::new(),
         })
     }
 
@@ -115,21 +89,21 @@ impl CompiledFlow {
     /// Number of the meter that the flow uses. `None` if it uses none.
     #[must_use]
     pub fn meter(&self) -> Option<u32> {
-        self.traits.meter.map(NonZeroU32::get)
+        self.packed.traits().meter
     }
 
     /// Returns whether the flow can create connections in connection tracking. These keep their
     /// translation until they end.
     #[must_use]
     pub fn translates(&self) -> bool {
-        self.traits.translates
+        self.packed.traits().translates
     }
 
     /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive
     /// matches.
     #[must_use]
     pub fn is_conjunctive(&self) -> bool {
-        self.traits.is_conjunctive
+        self.packed.traits().is_conjunctive
     }
 
     /// Returns whether the flow may be in a layer. Two kinds may not, because a node looks for them

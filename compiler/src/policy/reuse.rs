@@ -67,7 +67,12 @@ impl Reuse {
         self.flushes.clear();
         self.addresses.clear();
         let mut arrived = Vec::new();
-        for (port, before) in std::mem::take(&mut self.changed) {
+        let changed = std::mem::take(&mut self.changed);
+        // As at a start, when all ports are new.
+        if self.released.is_empty() && changed.values().all(Option::is_none) {
+            return;
+        }
+        for (port, before) in changed {
             let now = Holder::of(engine, port);
             if before != now {
                 before.into_iter().for_each(|it| self.release(it));

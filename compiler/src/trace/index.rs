@@ -14,7 +14,7 @@ use std::hash::BuildHasher as _;
 use rustc_hash::FxBuildHasher;
 use weft_expr::{Expr, Operand, Packet, Part, PortOperand, PortSymbol, Relation};
 
-use crate::engine::CellId;
+use crate::engine::{CellId, only_in};
 use crate::network::node::NodeName;
 use crate::output::compilation::unit::TraceKey;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
@@ -25,6 +25,8 @@ use crate::pipeline::stage::Stage;
 pub(crate) struct UnitIndex {
     /// Each unit as its cell.
     units: BTreeSet<(TraceKey, CellId)>,
+    /// Entries that wait for [`UnitIndex::settle`]. Sorted, they are inserted much faster.
+    added: Vec<(TraceKey, CellId)>,
     /// The fields and masks in the keys of each stage. There are few, so none is removed.
     compared: BTreeMap<Stage, BTreeSet<(Part, u128)>>,
 }
@@ -65,11 +67,20 @@ impl UnitIndex {
         if old == new {
             return;
         }
-        for key in old.iter().filter(|it| new.binary_search(it).is_err()) {
+        for key in only_in(old, new) {
+            self.settle();
             self.units.remove(&(*key, unit));
         }
-        for key in new.iter().filter(|it| old.binary_search(it).is_err()) {
-            self.units.insert((*key, unit));
+        self.added.extend(only_in(new, old).map(|it| (*it, unit)));
+    }
+
+    /// Makes look-ups find all keys that were added.
+    pub(crate) fn settle(&mut self) {
+        let mut added = std::mem::take(&mut self.added);
+        added.sort_unstable();
+        match added.len() > self.units.len() {
+            true => self.units.append(&mut added.into_iter().collect()),
+            false => self.units.extend(added),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use openflow_rs::Action;
 use weft_compiler::internal::{compile_updates, whole_update};
-use weft_compiler::{Compilation, Compiler, NodeState, Options};
+use weft_compiler::{Compilation, Compiler, FlowChange, NodeState, Options};
 
 use crate::network::{Network, node_name};
 
@@ -54,7 +54,11 @@ fn follow(before: &Network, change: impl FnOnce(&mut Network)) -> (Compilation, 
     (after.changes_since(before).into_iter()).for_each(|input| compiler.apply(input));
     let (compilation, updates) = compile_updates(&mut compiler);
     let layered = updates.values().filter(|it| it.layers.is_some()).count();
-    let changed = updates.into_iter().map(|it| (it.0, it.1.delta)).collect();
+    let changed = updates.into_iter().map(|(node, mut it)| {
+        (it.delta.flows).extend(it.first_flows.into_iter().map(FlowChange::Put));
+        (node, it.delta)
+    });
+    let changed = changed.collect();
     (
         Compilation {
             changed,
@@ -72,10 +76,10 @@ fn state(compiler: &Compiler, node: usize) -> &NodeState {
 fn a_node_has_the_same_own_flows_among_any_number_of_nodes_and_services() {
     let counts = [(3, 1), (40, 60)].map(|(nodes, services)| {
         let compiler = cluster(nodes, services).compile();
-        let own = whole_update(state(&compiler, 2)).delta;
+        let own = whole_update(state(&compiler, 2));
         (
-            own.flows.len(),
-            own.groups.len(),
+            own.first_flows.len(),
+            own.delta.groups.len(),
             state(&compiler, 2).flow_count(),
         )
     });

@@ -26,6 +26,7 @@ impl Pace {
     pub(super) fn holds(&mut self, node: &NodeName, update: &NodeUpdate) -> bool {
         let NodeUpdate {
             delta,
+            first_flows,
             layers: _,
             keeps_shared_flows,
             directives,
@@ -34,6 +35,7 @@ impl Pace {
         } = update;
         let waits = *keeps_shared_flows
             && delta.is_empty()
+            && first_flows.is_empty()
             && directives.is_empty()
             && inherited.is_empty()
             && reused.is_empty();

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use uuid::Uuid;
-use weft_compiler::internal::{Event, Outcome, apply_update, assume_resolved, interpret};
+use weft_compiler::internal::{Event, Outcome, apply_updates, assume_resolved, interpret};
 use weft_compiler::{Compiler, Options};
 use weft_schema::internal::RowUpdate;
 use weft_schema::internal::domain_name::Pattern;
@@ -53,10 +53,10 @@ pub(crate) fn compiled(rows: Vec<RowUpdate>) -> (Directory, Compiler) {
         keeps_logical_flows: false,
         ..Options::default()
     });
-    for input in inputs {
-        directory.apply(&input);
-        apply_update(&mut compiler, input);
+    for input in &inputs {
+        directory.apply(input);
     }
+    apply_updates(&mut compiler, inputs);
     compiler.compile();
     (directory, compiler)
 }

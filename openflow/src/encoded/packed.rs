@@ -22,8 +22,10 @@ use bytes::Bytes;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{EncodedKey, KEY_START, MATCH_START, decode, encode_into};
+use crate::action::{Action, canonical_list, decode_instructions};
 use crate::error::EncodeError;
 use crate::flow::Flow;
+use crate::wire::Reader;
 
 /// A canonical flow as the OFPT_FLOW_MOD message that adds it. Sorts by the bytes of the message.
 #[derive(Clone)]
@@ -52,17 +54,31 @@ struct Template {
     message: Bytes,
     /// Offsets in the message, sorted.
     holes: Box<[u16]>,
-    /// Offset of the key's end in the message.
-    key_end: usize,
+    /// The positions in `holes` of those that are in the key.
+    key_holes: Range<usize>,
+    class: Class,
 }
 
 /// What all flows of a template have in common.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Class {
     length: usize,
+    /// Offset of the key's end in the message.
     key_end: usize,
     /// Table, command, timeouts and priority.
-    head: Option<[u8; 8]>,
+    head: [u8; 8],
+    traits: Traits,
+}
+
+/// Facts about a flow's actions that are needed without decoding it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Traits {
+    /// The meter that limits its packets, or those that it sends to the controller.
+    pub meter: Option<u32>,
+    /// True if it commits connections.
+    pub translates: bool,
+    /// True if it has only `conjunction` actions.
+    pub is_conjunctive: bool,
 }
 
 impl PackedFlow {
@@ -71,9 +87,10 @@ impl PackedFlow {
     /// # Errors
     /// See [`Flow::add`].
     pub fn alone(flow: Flow) -> Result<PackedFlow, EncodeError> {
-        let mut message = Vec::new();
+        let (mut message, traits) = (Vec::new(), Traits::of(&flow));
         encode_into(&mut message, flow)?;
-        Ok(PackedFlow::of(Template::of(&message), &message))
+        let template = Template::of(&message, Class::of(&message, traits));
+        Ok(PackedFlow::of(template, &message))
     }
 
     fn of(template: Arc<Template>, message: &[u8]) -> PackedFlow {
@@ -81,7 +98,7 @@ impl PackedFlow {
         for (byte, hole) in filling.iter_mut().zip(&template.holes) {
             *byte = message.get(usize::from(*hole)).copied().unwrap_or(0);
         }
-        let hash = FxBuildHasher.hash_one(message.get(KEY_START..template.key_end));
+        let hash = FxBuildHasher.hash_one(message.get(KEY_START..template.class.key_end));
         let [a, b, c, d, ..] = hash.to_le_bytes();
         PackedFlow(EncodedKey(Packed {
             template,
@@ -100,6 +117,21 @@ impl PackedFlow {
     #[must_use]
     pub fn length(&self) -> usize {
         self.packed().template.message.len()
+    }
+
+    /// Returns facts about the flow's actions.
+    #[must_use]
+    pub fn traits(&self) -> Traits {
+        self.packed().template.class.traits
+    }
+
+    /// Decodes only the flow's actions. They are in canonical form.
+    #[must_use]
+    pub fn actions(&self) -> Vec<Action> {
+        let decode = |bytes: &[u8]| decode_instructions(Reader::new("instructions", bytes));
+        let packed = self.packed();
+        let actions = packed.read(packed.key().end..self.length(), decode);
+        canonical_list(actions.expect("this crate encoded the bytes"))
     }
 
     /// Passes the message to a function.
@@ -137,22 +169,24 @@ impl Packer {
     /// # Errors
     /// See [`Flow::add`].
     pub fn pack(&mut self, flow: Flow) -> Result<PackedFlow, EncodeError> {
+        let traits = Traits::of(&flow);
         encode_into(&mut self.message, flow)?;
         let message = &self.message[..];
+        let class = Class::of(message, traits);
         if message.len() > LENGTH_MAX || !message.len().is_multiple_of(8) {
-            return Ok(PackedFlow::of(Template::of(message), message));
+            return Ok(PackedFlow::of(Template::of(message, class), message));
         }
         if self.templates.len() >= CLASSES_MAX {
             self.templates.clear();
         }
-        let known = self.templates.entry(Class::of(message)).or_default();
-        Ok(PackedFlow::of(choose(known, message), message))
+        let known = self.templates.entry(class).or_default();
+        Ok(PackedFlow::of(choose(known, message, class), message))
     }
 }
 
 /// Returns a template for a message. Adds holes to the most similar one, or else adds a new one.
-fn choose(known: &mut Vec<Arc<Template>>, message: &[u8]) -> Arc<Template> {
-    let fits = |it: &&Arc<Template>| it.missing_holes(message).next().is_none();
+fn choose(known: &mut Vec<Arc<Template>>, message: &[u8], class: Class) -> Arc<Template> {
+    let fits = |it: &&Arc<Template>| it.fits(message);
     if let Some(template) = known.iter().rev().find(fits) {
         return Arc::clone(template);
     }
@@ -164,17 +198,19 @@ fn choose(known: &mut Vec<Arc<Template>>, message: &[u8]) -> Arc<Template> {
     });
     if let Some((mut holes, template)) = widened.min_by_key(|(holes, _)| holes.len()) {
         holes.sort_unstable();
+        let before = |offset| holes.partition_point(|it| usize::from(*it) < offset);
         *template = Arc::new(Template {
             message: template.message.clone(),
+            key_holes: before(KEY_START)..before(class.key_end),
             holes: holes.into(),
-            key_end: template.key_end,
+            class,
         });
         return Arc::clone(template);
     }
     if known.len() >= TEMPLATES_MAX {
         known.remove(0);
     }
-    let template = Template::of(message);
+    let template = Template::of(message, class);
     known.push(Arc::clone(&template));
     template
 }
@@ -182,12 +218,12 @@ fn choose(known: &mut Vec<Arc<Template>>, message: &[u8]) -> Arc<Template> {
 impl Packed {
     /// Returns the number of the flow's table. All flows of a template have the same.
     pub(super) fn table(&self) -> u8 {
-        self.template.message.get(KEY_START).copied().unwrap_or(0)
+        self.template.class.head[0]
     }
 
     /// Returns the place of the key in the message.
     pub(super) fn key(&self) -> Range<usize> {
-        KEY_START..self.template.key_end
+        KEY_START..self.template.class.key_end
     }
 
     /// Passes a part of the message to a function.
@@ -196,7 +232,15 @@ impl Packed {
         if holes.is_empty() {
             return read(message.get(part).unwrap_or_default());
         }
-        let mut buffer = [0; LENGTH_MAX];
+        // Clearing the long buffer would take most of the time.
+        let (mut short, mut long);
+        let buffer = if message.len() <= LENGTH_USUAL {
+            short = [0; LENGTH_USUAL];
+            &mut short[..]
+        } else {
+            long = [0; LENGTH_MAX];
+            &mut long[..]
+        };
         if let Some(copy) = buffer.get_mut(..message.len()) {
             copy.copy_from_slice(message);
         }
@@ -208,30 +252,54 @@ impl Packed {
         read(buffer.get(part).unwrap_or_default())
     }
 
-    /// Compares the same part of two messages.
-    pub(super) fn compare(&self, other: &Packed, part: fn(&Packed) -> Range<usize>) -> Ordering {
-        if Arc::ptr_eq(&self.template, &other.template) {
-            let (holes, part) = (&self.template.holes, part(self));
-            let before = |offset| holes.partition_point(|it| usize::from(*it) < offset);
-            let holes = before(part.start)..before(part.end);
-            return (self.filling.get(holes.clone())).cmp(&other.filling.get(holes));
+    /// Compares two messages.
+    fn compare(&self, other: &Packed) -> Ordering {
+        match Arc::ptr_eq(&self.template, &other.template) {
+            true => self.filling.cmp(&other.filling),
+            false => self.compare_bytes(other, |it| 0..it.template.class.length),
         }
-        self.read(part(self), |one| other.read(part(other), |it| one.cmp(it)))
     }
 
     /// Compares the keys of two messages.
     pub(super) fn compare_keys(&self, other: &Packed) -> Ordering {
-        let heads = [self, other].map(|it| head_of(&it.template.message));
-        (heads[0].cmp(&heads[1])).then_with(|| self.compare(other, Packed::key))
+        if Arc::ptr_eq(&self.template, &other.template) {
+            let holes = self.template.key_holes.clone();
+            return (self.filling.get(holes.clone())).cmp(&other.filling.get(holes));
+        }
+        // The length of the match is the first byte after the head that may differ.
+        let start = |it: &Packed| {
+            let Class { head, key_end, .. } = it.template.class;
+            (u64::from_be_bytes(head), key_end)
+        };
+        (start(self).cmp(&start(other))).then_with(|| self.compare_bytes(other, Packed::key))
+    }
+
+    fn compare_bytes(&self, other: &Packed, part: fn(&Packed) -> Range<usize>) -> Ordering {
+        self.read(part(self), |one| other.read(part(other), |it| one.cmp(it)))
     }
 }
 
 impl Template {
-    fn of(message: &[u8]) -> Arc<Template> {
+    fn of(message: &[u8], class: Class) -> Arc<Template> {
         Arc::new(Template {
             message: Bytes::copy_from_slice(message),
             holes: Box::default(),
-            key_end: key_end(message),
+            key_holes: 0..0,
+            class,
+        })
+    }
+
+    /// Returns whether a message of the same class differs only at the holes.
+    fn fits(&self, message: &[u8]) -> bool {
+        let mut holes = self.holes.iter().map(|it| usize::from(*it)).peekable();
+        let words = self.message.as_chunks::<8>().0.iter();
+        let mut words = words.zip(message.as_chunks::<8>().0).enumerate();
+        words.all(|(number, (own, other))| {
+            let mut differing = u64::from_le_bytes(*own) ^ u64::from_le_bytes(*other);
+            while let Some(hole) = holes.next_if(|it| it / 8 == number) {
+                differing &= !(0xff << ((hole % 8) << 3));
+            }
+            differing == 0
         })
     }
 
@@ -247,17 +315,32 @@ impl Template {
 }
 
 impl Class {
-    fn of(message: &[u8]) -> Class {
+    fn of(message: &[u8], traits: Traits) -> Class {
+        let head = message.get(KEY_START..).and_then(<[u8]>::first_chunk);
         Class {
             length: message.len(),
             key_end: key_end(message),
-            head: head_of(message),
+            head: head.copied().unwrap_or_default(),
+            traits,
         }
     }
 }
 
-fn head_of(message: &[u8]) -> Option<[u8; 8]> {
-    message.get(KEY_START..)?.first_chunk().copied()
+impl Traits {
+    fn of(flow: &Flow) -> Traits {
+        let mut meters = flow.actions.iter().filter_map(|action| match action {
+            Action::Controller(controller) => controller.meter,
+            Action::Meter(meter) => Some(*meter),
+            _ => None,
+        });
+        let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
+        let counts = |action: &Action| matches!(action, Action::Conjunction { .. });
+        Traits {
+            meter: meters.next().filter(|it| *it != 0),
+            translates: flow.actions.iter().any(commits),
+            is_conjunctive: !flow.actions.is_empty() && flow.actions.iter().all(counts),
+        }
+    }
 }
 
 /// Returns the offset of the end of the match, including its padding.
@@ -279,7 +362,7 @@ impl Eq for PackedFlow {}
 
 impl Ord for PackedFlow {
     fn cmp(&self, other: &PackedFlow) -> Ordering {
-        (self.packed()).compare(other.packed(), |it| 0..it.template.message.len())
+        self.packed().compare(other.packed())
     }
 }
 
@@ -306,6 +389,8 @@ impl fmt::Debug for PackedFlow {
 const HOLES_MAX: usize = 28;
 /// Longest message of a template with holes, in bytes.
 const LENGTH_MAX: usize = 768;
+/// Most messages are not longer, in bytes.
+const LENGTH_USUAL: usize = 256;
 /// Most templates that a packer remembers for a class.
 const TEMPLATES_MAX: usize = 8;
 /// A packer with this number of classes forgets them.
@@ -318,7 +403,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{Action, Field, Match};
+    use crate::{Field, Match};
 
     /// Numbers with few different bytes, so that flows often have equal parts.
     fn number() -> impl Strategy<Value = u128> {
@@ -360,6 +445,7 @@ mod tests {
                 prop_assert_eq!(&one.to_bytes(), bytes);
                 prop_assert_eq!(FxBuildHasher.hash_one(one), FxBuildHasher.hash_one(bytes));
                 prop_assert_eq!(one.key().decode(), one.flow().key());
+                prop_assert_eq!(one.actions(), one.flow().actions);
                 for (other, others) in &all {
                     prop_assert_eq!(one.cmp(other), bytes.cmp(others));
                     prop_assert_eq!(one == other, bytes == others);
@@ -367,6 +453,17 @@ mod tests {
                     prop_assert_eq!(one.key() == other.key(), key(bytes) == key(others));
                 }
             }
+        }
+    }
+
+    #[test]
+    fn flows_that_differ_only_in_their_meter_keep_their_own() {
+        let mut packer = Packer::default();
+        for meter in [1, 2, 1] {
+            let flow = format!("ip actions=meter:{meter},output:1")
+                .parse()
+                .unwrap();
+            assert_eq!(packer.pack(flow).unwrap().traits().meter, Some(meter));
         }
     }
 

@@ -229,7 +229,7 @@ impl Draft {
         let mut finish = Finish {
             owner: self.owner,
             name: self.name,
-            builder: UnitBuilder::new(old.map(Arc::as_ref), expected),
+            builder: UnitBuilder::new(old.map(|it| &it.parts), expected),
             logical: Vec::new(),
             has_remote_flows: false,
             recent: Recent::default(),
@@ -255,14 +255,15 @@ impl Draft {
                 finish.builder.directive(&scope, directive);
             }
         }
-        let (unit, encoded) = finish.builder.finish();
+        let is_known = |node: &NodeName| reader.read(cell::Node(node.clone())).is_some();
+        let (parts, encoded) = finish.builder.finish(is_known);
         reader.count_encoded(encoded);
         let unit = CompiledUnit {
             logical: finish.logical.into(),
             trace_keys: keys.as_slice().into(),
-            ..unit
+            parts,
         };
-        let is_empty = unit.parts.is_empty() && unit.logical.is_empty();
+        let is_empty = unit.parts.entries().next().is_none() && unit.logical.is_empty();
         // Traces follow packets to remote nodes too, and find only units that exist.
         (!is_empty || finish.has_remote_flows).then_some(unit)
     }

@@ -17,37 +17,25 @@ use crate::engine::Tally;
 use crate::network::node::NodeName;
 use crate::output::compilation::CompiledFlow;
 use crate::output::compilation::unit::{
-    CompiledUnit, ConjunctiveFlow, Entries, Part, Resolved, SharedPart, Unit,
+    ConjunctiveFlow, Entries, Part, Parts, Resolved, SharedPart, Unit,
 };
 use crate::output::logical_flow::{ANY_SET, NodeSet, Scope};
 use crate::output::lowering::renumber;
 
-/// Demands the placement of a unit, or notes that it needs none.
-pub(super) fn request(reader: &mut Reader<'_>, unit: Unit, compiled: &mut CompiledUnit) {
-    let is_at_known = |(scope, _): &(Scope, _)| match scope {
-        Scope::At(node) => reader.read(cell::Node(node.clone())).is_some(),
-        Scope::Everywhere | Scope::On { .. } => false,
-    };
-    // The scopes first, so that a unit for many nodes does not depend on any of them.
-    let is_narrow = (compiled.parts.iter()).all(|(scope, _)| matches!(scope, Scope::At(_)));
-    if is_narrow && conjunctive(compiled).is_empty() && compiled.parts.iter().all(is_at_known) {
-        compiled.to_place = None;
-    } else {
-        reader.demand(cell::PlacedUnit(unit));
-    }
-}
-
-fn conjunctive(unit: &CompiledUnit) -> &[ConjunctiveFlow] {
-    unit.to_place.as_ref().map_or(&[], |it| &it.conjunctive)
-}
-
 /// Assigns the entries of each scope of a unit to a layer or to a list of nodes.
 pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Resolved>> {
     let compiled = reader.read(cell::CompiledUnit(unit)).cloned()?;
+    let Parts::Scoped {
+        parts: scoped,
+        conjunctive,
+    } = &compiled.parts
+    else {
+        return None;
+    };
     let number = |identity| reader.read(cell::ConjunctionNumber(identity)).copied();
-    let entries = numbered(&compiled, number);
+    let entries = numbered(scoped, conjunctive, number);
     let (mut parts, mut shared) = (Vec::with_capacity(entries.len()), Vec::new());
-    for ((scope, _), mut entries) in compiled.parts.iter().zip(entries) {
+    for ((scope, _), mut entries) in scoped.iter().zip(entries) {
         shared.extend(take_shared(reader, scope, &mut entries));
         if entries.is_empty() {
             continue;
@@ -134,9 +122,13 @@ fn name_of_domain(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
 
 /// Returns the entries of each part, with the final IDs of conjunctive matches. Lowering uses a
 /// provisional ID, which differs from the assigned one after a collision.
-fn numbered(unit: &CompiledUnit, mut number: impl FnMut(Uuid) -> Option<u32>) -> Vec<Arc<Entries>> {
-    let mut parts = Vec::from_iter(unit.parts.iter().map(|(_, entries)| Arc::clone(entries)));
-    for it in conjunctive(unit) {
+fn numbered(
+    parts: &[(Scope, Arc<Entries>)],
+    conjunctive: &[ConjunctiveFlow],
+    mut number: impl FnMut(Uuid) -> Option<u32>,
+) -> Vec<Arc<Entries>> {
+    let mut parts = Vec::from_iter(parts.iter().map(|(_, entries)| Arc::clone(entries)));
+    for it in conjunctive {
         let from = it.conjunction.number;
         let Some(to) = number(it.conjunction.identity).filter(|to| *to != from) else {
             continue;
@@ -159,12 +151,17 @@ fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> Box<[NodeName]> {
     }
     let component = |datapath| reader.read(cell::Component(datapath)).copied();
     let relations = relations(scope, component);
-    let mut nodes = BTreeSet::new();
+    let (mut nodes, is_merged) = (Vec::new(), relations.len() > 1);
     for relation in relations {
-        // The members are sorted, so building a set and merging it is cheaper than inserting each.
-        nodes.append(&mut nodes_in(reader.relation(relation)).collect());
+        nodes.extend(nodes_in(reader.relation(relation)));
     }
-    without_exception(nodes, scope).into_iter().collect()
+    // The members of one relation are sorted.
+    if is_merged {
+        nodes.sort();
+        nodes.dedup();
+    }
+    nodes.retain(|it| !is_excepted(scope, it));
+    nodes.as_slice().into()
 }
 
 /// The nodes of a scope, as of the last run of the engine.
@@ -175,14 +172,14 @@ pub(crate) fn nodes_of(scope: &Scope, engine: &Engine) -> BTreeSet<NodeName> {
     let component = |datapath| engine.get(cell::Component(datapath)).copied();
     let relations = relations(scope, component).into_iter();
     let nodes = relations.flat_map(|relation| nodes_in(engine.members(&relation)));
-    without_exception(nodes.collect(), scope)
+    nodes.filter(|it| !is_excepted(scope, it)).collect()
 }
 
 /// Returns whether a scope contains a node, as of the last run of the engine.
 pub(crate) fn is_on(scope: &Scope, node: &NodeName, engine: &Engine) -> bool {
     match scope {
         Scope::At(only) => only == node,
-        Scope::On { except, .. } if except.as_ref() == Some(node) => false,
+        _ if is_excepted(scope, node) => false,
         _ => {
             let component = |datapath| engine.get(cell::Component(datapath)).copied();
             let member = Member::from(node.clone());
@@ -237,15 +234,8 @@ fn nodes_in(relation: &SmallMap<Member, Tally>) -> impl Iterator<Item = NodeName
     nodes.cloned()
 }
 
-fn without_exception(mut nodes: BTreeSet<NodeName>, scope: &Scope) -> BTreeSet<NodeName> {
-    if let Scope::On {
-        except: Some(except),
-        ..
-    } = scope
-    {
-        nodes.remove(except);
-    }
-    nodes
+fn is_excepted(scope: &Scope, node: &NodeName) -> bool {
+    matches!(scope, Scope::On { except: Some(except), .. } if except == node)
 }
 
 /// Most nodes of a subnet without a layer. A node may have machines of hundreds of small networks,
@@ -308,8 +298,11 @@ mod tests {
                 builder.mark_conjunctive(before, conjunction);
             }
         }
-        let (unit, _) = builder.finish();
-        let (before, after) = (&unit.parts[0].1, numbered(&unit, |it| numbers[&it]));
+        let (Parts::Scoped { parts, conjunctive }, _) = builder.finish(|_| true) else {
+            panic!("the flows are for all nodes");
+        };
+        let before = &parts[0].1;
+        let after = numbered(&parts, &conjunctive, |it| numbers[&it]);
         let texts = Vec::from_iter(after[0].flows.iter().map(|it| it.flow().to_string()));
         assert!(
             texts[0].ends_with("in_port=1 actions=conjunction(2,1/2)"),
@@ -317,6 +310,7 @@ mod tests {
         );
         assert!(Arc::ptr_eq(&after[0].flows[1], &before.flows[1]));
         assert!(texts[2].contains("conj_id=2 "), "{texts:?}");
-        assert!(Arc::ptr_eq(&numbered(&unit, |_| Some(number))[0], before));
+        let unchanged = numbered(&parts, &conjunctive, |_| Some(number));
+        assert!(Arc::ptr_eq(&unchanged[0], before));
     }
 }

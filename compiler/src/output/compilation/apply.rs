@@ -18,6 +18,7 @@ use super::layers::Layers;
 use super::node_state::Contributor;
 use super::unit::{PlacedUnit, Unit};
 use super::{CompiledFlow, CompiledGroup, NodeState};
+use crate::engine::only_in;
 use crate::network::node::NodeName;
 use crate::output::directive::Directive;
 
@@ -103,8 +104,13 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
                 continue;
             };
             let contributor = contributor.get_or_insert_with(|| Contributor::own(unit.clone()));
-            let flows = entries.flows.iter();
-            flows.for_each(|flow| state.put(contributor, flow));
+            match placed {
+                PlacedUnit::AsCompiled(unit) => state.put_later(contributor, unit),
+                PlacedUnit::Resolved(_) => {
+                    let flows = entries.flows.iter();
+                    flows.for_each(|flow| state.put(contributor, flow));
+                }
+            }
             entries
                 .groups
                 .iter()
@@ -185,10 +191,7 @@ fn moved_nodes<'a>(old: &'a PlacedUnit, new: &'a PlacedUnit) -> Option<BTreeSet<
             .map(|(old, new)| [old.0, new.0])
     };
     let is_same = old.parts().map(|it| it.1).eq(new.parts().map(|it| it.1));
-    let differing = |nodes: [&'a [NodeName]; 2]| {
-        let [old, new] = nodes.map(BTreeSet::from_iter);
-        Vec::from_iter(old.symmetric_difference(&new).copied())
-    };
+    let differing = |[old, new]: [&'a [NodeName]; 2]| only_in(old, new).chain(only_in(new, old));
     is_same.then(|| pairs().flat_map(differing).collect())
 }
 

@@ -1,5 +1,5 @@
-//! Builds a [`CompiledUnit`]: encodes the flows of one piece of the network, and groups them by
-//! their *scope*, which describes the nodes that need them.
+//! Builds the [`Parts`] of a unit: encodes the flows of one piece of the network, and groups them
+//! by their *scope*, which describes the nodes that need them.
 //!
 //! Invariant: a flow or group that the unit's previous version had keeps its address in memory, and
 //! so do equal flows within the unit. Later steps compare addresses.
@@ -12,8 +12,9 @@ use openflow_rs::internal::Packer;
 use openflow_rs::{EncodeError, Flow};
 use rustc_hash::FxBuildHasher;
 
-use super::unit::{CompiledUnit, ConjunctiveFlow, Entries, ToPlace};
+use super::unit::{ConjunctiveFlow, Entries, Parts};
 use super::{CompiledFlow, CompiledGroup};
+use crate::network::node::NodeName;
 use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::Conjunction;
@@ -21,8 +22,8 @@ use crate::output::lowering::Conjunction;
 /// See the [module](self).
 pub(crate) struct UnitBuilder<'a> {
     /// The parts of the unit's previous version.
-    old: &'a [(Scope, Arc<Entries>)],
-    /// The flows of both versions, each with the hash of its message.
+    old: Option<&'a Parts>,
+    /// The flows of both versions, each with the hash of its key.
     distinct: HashTable<(u64, Arc<CompiledFlow>)>,
     /// Number of flows that the previous version lacks.
     new: usize,
@@ -41,11 +42,11 @@ struct Part {
 
 impl<'a> UnitBuilder<'a> {
     /// `expected` is about the number of flows that will be added.
-    pub(crate) fn new(old: Option<&'a CompiledUnit>, expected: usize) -> UnitBuilder<'a> {
-        let old = old.map_or(&[][..], |it| &it.parts);
+    pub(crate) fn new(old: Option<&'a Parts>, expected: usize) -> UnitBuilder<'a> {
         let mut distinct = HashTable::with_capacity(expected);
-        for flow in old.iter().flat_map(|(_, entries)| &entries.flows) {
-            let hash = FxBuildHasher.hash_one(&flow.packed);
+        let entries = old.into_iter().flat_map(Parts::entries);
+        for flow in entries.flat_map(|it| &it.flows) {
+            let hash = hash_of(flow);
             let is_it = |(_, known): &(u64, _)| known == flow;
             let entry = distinct.entry(hash, is_it, |it| it.0);
             entry.or_insert_with(|| (hash, Arc::clone(flow)));
@@ -76,7 +77,7 @@ impl<'a> UnitBuilder<'a> {
         flow: Flow,
     ) -> Result<(), EncodeError> {
         let flow = CompiledFlow::packed_by(packer, flow)?;
-        let hash = FxBuildHasher.hash_one(&flow.packed);
+        let hash = hash_of(&flow);
         let entry = self.distinct.entry(hash, |it| *it.1 == flow, |it| it.0);
         let stored = entry.or_insert_with(|| {
             self.new += 1;
@@ -102,8 +103,11 @@ impl<'a> UnitBuilder<'a> {
     }
 
     pub(crate) fn group(&mut self, scope: &Scope, group: CompiledGroup) {
-        let old = self.old.iter().filter(|(known, _)| known == scope);
-        let known = old.flat_map(|(_, it)| &it.groups).find(|it| ***it == group);
+        let old = self.old.and_then(|old| match old {
+            Parts::Local(node, it) => matches!(scope, Scope::At(at) if at == node).then_some(it),
+            Parts::Scoped { parts, .. } => Some(&*parts.iter().find(|it| it.0 == *scope)?.1),
+        });
+        let known = old.and_then(|it| it.groups.iter().find(|it| ***it == group));
         let part = self.part_of(scope);
         let group = known.map_or_else(|| Arc::new(group), Arc::clone);
         self.parts[part].groups.push(group);
@@ -114,23 +118,20 @@ impl<'a> UnitBuilder<'a> {
         self.parts[part].directives.push(directive);
     }
 
-    /// Returns the unit without logical flows and their keys, and the number of its new flows.
-    pub(crate) fn finish(self) -> (CompiledUnit, usize) {
-        let parts = self.parts.iter().map(|part| {
-            let entries = Entries {
-                flows: part.flows.as_slice().into(),
-                groups: part.groups.as_slice().into(),
-                directives: part.directives.as_slice().into(),
-            };
-            (part.scope.clone(), Arc::new(entries))
-        });
-        let conjunctive = self.conjunctive.as_slice().into();
-        let unit = CompiledUnit {
-            parts: parts.collect(),
-            to_place: Some(ToPlace { conjunctive }),
-            ..CompiledUnit::default()
-        };
-        (unit, self.new)
+    /// Returns the parts, and the number of their new flows. `is_known` is called only if one node
+    /// gets everything, so that a unit for many nodes does not depend on any of them.
+    pub(crate) fn finish(mut self, is_known: impl FnOnce(&NodeName) -> bool) -> (Parts, usize) {
+        if let [part] = &mut self.parts[..]
+            && let Scope::At(node) = &part.scope
+            && self.conjunctive.is_empty()
+            && is_known(node)
+        {
+            return (Parts::Local(node.clone(), part.take_entries()), self.new);
+        }
+        let parts = self.parts.iter_mut();
+        let parts = parts.map(|it| (it.scope.clone(), Arc::new(it.take_entries())));
+        let (parts, conjunctive) = (parts.collect(), self.conjunctive.as_slice().into());
+        (Parts::Scoped { parts, conjunctive }, self.new)
     }
 
     /// Returns the position of the part for a scope, which is added if it is new.
@@ -139,7 +140,7 @@ impl<'a> UnitBuilder<'a> {
         known.unwrap_or_else(|| {
             self.parts.push(Part {
                 scope: scope.clone(),
-                flows: Vec::new(),
+                flows: Vec::with_capacity(USUAL_FLOWS),
                 groups: Vec::new(),
                 directives: Vec::new(),
             });
@@ -147,3 +148,20 @@ impl<'a> UnitBuilder<'a> {
         })
     }
 }
+
+impl Part {
+    fn take_entries(&mut self) -> Entries {
+        Entries {
+            flows: self.flows.drain(..).collect(),
+            groups: self.groups.drain(..).collect(),
+            directives: self.directives.drain(..).collect(),
+        }
+    }
+}
+
+fn hash_of(flow: &CompiledFlow) -> u64 {
+    FxBuildHasher.hash_one(flow.key())
+}
+
+/// The unit of a pod's port has no more flows.
+const USUAL_FLOWS: usize = 16;

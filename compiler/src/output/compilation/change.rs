@@ -30,6 +30,9 @@ pub(super) type DirectiveChanges = Vec<(DirectiveKey, Option<Arc<Directive>>)>;
 pub struct NodeUpdate {
     /// The node's own flows and groups in no particular order, and all its meters.
     pub delta: NodeDelta,
+    /// All own flows of a node that has had none, in place of those of `delta`. At a start, a
+    /// [`FlowChange`] for each would take half as much memory as the flows.
+    pub first_flows: Vec<Arc<CompiledFlow>>,
     /// All layers of the node, if one has changed.
     pub layers: Option<Arc<NodeLayers>>,
     /// True if `layers` has other groups, and the same flows as before.
@@ -47,7 +50,7 @@ pub struct NodeUpdate {
 pub(crate) struct NodeChange {
     pub(super) flows: Versions<EncodedKey, CompiledFlow>,
     /// Takes the place of `flows` in the first compilation of a node.
-    pub(super) first_flows: Vec<FlowChange>,
+    pub(super) first_flows: Vec<Arc<CompiledFlow>>,
     pub(super) groups: Versions<u32, CompiledGroup>,
     pub(super) meters: Vec<MeterChange>,
     pub(super) directives: DirectiveChanges,
@@ -59,12 +62,9 @@ impl NodeChange {
     /// Returns the update for the node's session. `None` if nothing has changed.
     pub(crate) fn update(self) -> Option<NodeUpdate> {
         let [before, after] = self.layers;
-        let mut delta = delta(changed(self.flows), changed(self.groups), self.meters);
-        if !self.first_flows.is_empty() {
-            delta.flows = self.first_flows;
-        }
         let update = NodeUpdate {
-            delta,
+            delta: delta(changed(self.flows), changed(self.groups), self.meters),
+            first_flows: self.first_flows,
             keeps_shared_flows: before.groups != after.groups && before.flows == after.flows,
             layers: (!Arc::ptr_eq(&before, &after)).then_some(after),
             directives: self.directives,
@@ -75,10 +75,8 @@ impl NodeChange {
 
     /// Returns the changes of all flows, groups and meters. Lists those of layers for this node.
     pub(crate) fn expanded(mut self) -> NodeDelta {
-        for change in self.first_flows {
-            if let FlowChange::Put(flow) = change {
-                self.flows.insert(flow.key().clone(), [None, Some(flow)]);
-            }
+        for flow in self.first_flows {
+            self.flows.insert(flow.key().clone(), [None, Some(flow)]);
         }
         let [before, after] = &self.layers;
         add_layers(&mut self.flows, &before.flows, &after.flows);

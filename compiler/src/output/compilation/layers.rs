@@ -24,6 +24,7 @@ use rustc_hash::FxHashMap;
 use super::layer::LayerId;
 use super::unit::{SharedPart, Unit};
 use super::{CompiledFlow, CompiledGroup};
+use crate::engine::only_in;
 use crate::network::node::NodeName;
 use crate::output::logical_flow::NodeSet;
 
@@ -93,14 +94,10 @@ impl Layers {
             }
         };
         let (old, new) = (old.unwrap_or_default(), nodes.unwrap_or_default());
-        let only_in = |one: &[NodeName], other: &[NodeName]| {
-            let only = one.iter().filter(|it| other.binary_search(it).is_err());
-            only.cloned().collect()
-        };
         Moves {
             layer,
-            joined: only_in(&new, &old),
-            left: only_in(&old, &new),
+            joined: only_in(&new, &old).cloned().collect(),
+            left: only_in(&old, &new).cloned().collect(),
         }
     }
 

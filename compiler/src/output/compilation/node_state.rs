@@ -29,10 +29,8 @@ use super::change::{DirectiveChanges, NodeChange, NodeUpdate, Versions};
 use super::generation::Generation;
 use super::layer::{Layer, LayerId, NodeLayers};
 use super::layers::Layers;
-use super::unit::Unit;
-use super::{
-    CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange, NodeDelta,
-};
+use super::unit::{CompiledUnit, Unit};
+use super::{CompiledFlow, CompiledGroup, CompiledMeter, GroupChange, MeterChange, NodeDelta};
 use crate::network::node::NodeName;
 use crate::output::directive::Directive;
 use crate::pipeline::meter;
@@ -56,6 +54,8 @@ pub struct NodeState {
     borrowed: FxHashMap<EncodedKey, (Contributor, Arc<CompiledFlow>)>,
     /// The node's own flows.
     flows: Slots,
+    /// New units with flows that are not in `flows` yet. Empty between compilations.
+    unlisted: Vec<(Contributor, Arc<CompiledUnit>)>,
     /// For each divided flow with a key of its own, the key of its slot. As of the last
     /// compilation.
     divided: FxHashMap<EncodedKey, EncodedKey>,
@@ -134,8 +134,9 @@ impl NodeState {
             .filter(|it| !matches!(**it.1, Directive::Meter(_)));
         let directives = directives.map(|(key, it)| (key.clone(), Some(Arc::clone(it))));
         NodeUpdate {
+            first_flows: self.own_flows().cloned().collect(),
             delta: NodeDelta {
-                flows: self.own_flows().cloned().map(FlowChange::Put).collect(),
+                flows: Vec::new(),
                 groups: (self.groups.values().cloned().map(GroupChange::Put)).collect(),
                 meters: self.meters().cloned().map(MeterChange::Put).collect(),
             },
@@ -158,7 +159,24 @@ impl NodeState {
         self.flows.put(contributor, flow);
     }
 
+    /// Adds all flows of a unit before the compilation ends. Units come in no order of nodes, and
+    /// one node after the other waits far less for memory.
+    pub(super) fn put_later(&mut self, contributor: &Contributor, unit: &Arc<CompiledUnit>) {
+        self.unlisted.push((contributor.clone(), Arc::clone(unit)));
+    }
+
+    fn put_unlisted(&mut self) {
+        let units = std::mem::take(&mut self.unlisted);
+        let entries = units.iter().flat_map(|it| it.1.parts.entries());
+        self.flows.reserve(entries.map(|it| it.flows.len()).sum());
+        for (contributor, unit) in &units {
+            let flows = unit.parts.entries().flat_map(|it| &it.flows);
+            flows.for_each(|flow| self.put(contributor, flow));
+        }
+    }
+
     pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
+        self.put_unlisted();
         self.touch(flow.key());
         self.flows.remove(contributor, flow);
     }
@@ -185,6 +203,7 @@ impl NodeState {
     /// Returns the changes since the last call.
     pub(super) fn take_change(&mut self, node: &NodeName, layers: &Layers) -> NodeChange {
         let before = Arc::clone(&self.layers);
+        self.put_unlisted();
         self.update_generation();
         self.follow(node, layers);
         self.all_groups.take();
@@ -209,7 +228,7 @@ impl NodeState {
     }
 
     /// Returns all own flows at the first call, and none later.
-    fn end_first_compilation(&mut self) -> Vec<FlowChange> {
+    fn end_first_compilation(&mut self) -> Vec<Arc<CompiledFlow>> {
         if std::mem::replace(&mut self.is_compiled, true) {
             return Vec::new();
         }
@@ -219,7 +238,7 @@ impl NodeState {
                 if flow.key() != slot.key() {
                     self.divided.insert(flow.key().clone(), slot.key().clone());
                 }
-                all.push(FlowChange::Put(Arc::clone(flow)));
+                all.push(Arc::clone(flow));
             }
         }
         all

@@ -2,7 +2,7 @@
 //!
 //! A *unit* is a piece of the network with flows that are compiled together, such as a port. In its
 //! [`CompiledUnit`], each flow has a *scope* that describes its nodes, such as "the nodes with a
-//! port of this switch". Its [`PlacedUnit`] resolves the scopes. Unless all are single nodes,
+//! port of this switch". Its [`PlacedUnit`] resolves the scopes. Unless there is only one node,
 //! each becomes a [`Part`] with a list of nodes, or a [`SharedPart`] for a *layer*, which stores
 //! flows once for many nodes.
 
@@ -113,22 +113,42 @@ impl Unit {
 pub(crate) struct TraceKey(pub(crate) u32);
 
 /// The flows and groups of a unit.
-#[derive(Default, PartialEq, Debug)]
+#[derive(PartialEq, Debug)]
 pub(crate) struct CompiledUnit {
     /// Empty unless [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows).
     pub(crate) logical: Box<[LogicalFlow]>,
     /// The keys of its logical flows, sorted.
     pub(crate) trace_keys: Box<[TraceKey]>,
-    /// One part for each scope. None is empty.
-    pub(crate) parts: Box<[(Scope, Arc<Entries>)]>,
-    /// `None` if each scope is one known node, and no flow is conjunctive. Most units are such.
-    pub(crate) to_place: Option<ToPlace>,
+    pub(crate) parts: Parts,
 }
 
-/// What only the placement of a unit needs.
+/// The entries of a unit, by their scope.
 #[derive(PartialEq, Debug)]
-pub(crate) struct ToPlace {
-    pub(crate) conjunctive: Box<[ConjunctiveFlow]>,
+pub(crate) enum Parts {
+    /// All are for one known node, and no flow is conjunctive. The units of pods are such.
+    Local(NodeName, Entries),
+    /// Any others. If there are some, they have to be placed.
+    Scoped {
+        /// One part for each scope. None is empty.
+        parts: Box<[(Scope, Arc<Entries>)]>,
+        conjunctive: Box<[ConjunctiveFlow]>,
+    },
+}
+
+impl Parts {
+    /// Returns the entries of each scope.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entries> {
+        let (local, scoped) = match self {
+            Parts::Local(_, entries) => (Some(entries), &[][..]),
+            Parts::Scoped { parts, .. } => (None, &parts[..]),
+        };
+        local.into_iter().chain(scoped.iter().map(|it| &*it.1))
+    }
+
+    /// Returns whether the scopes have to be resolved to nodes.
+    pub(crate) fn need_placement(&self) -> bool {
+        matches!(self, Parts::Scoped { parts, .. } if !parts.is_empty())
+    }
 }
 
 /// Flows, groups and directives that go to the same nodes.
@@ -158,7 +178,7 @@ impl PartialEq for Entries {
 /// A flow that belongs to a conjunctive match.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct ConjunctiveFlow {
-    /// Position in [`CompiledUnit::parts`].
+    /// Position among the parts of [`Parts::Scoped`].
     pub(crate) part: usize,
     /// Position among the flows of that part.
     pub(crate) position: usize,
@@ -185,20 +205,20 @@ pub(crate) struct Resolved {
 impl PlacedUnit {
     /// Returns a unit that needs no placement. `None` for others.
     pub(crate) fn of(unit: &Arc<CompiledUnit>) -> Option<PlacedUnit> {
-        (unit.to_place.is_none()).then(|| PlacedUnit::AsCompiled(Arc::clone(unit)))
+        (!unit.parts.need_placement()).then(|| PlacedUnit::AsCompiled(Arc::clone(unit)))
     }
 
     /// Returns the sorted nodes and the entries of each part that is in no layer.
-    pub(crate) fn parts(&self) -> impl Iterator<Item = (&[NodeName], &Arc<Entries>)> {
-        let (compiled, resolved): (&[_], &[_]) = match self {
-            PlacedUnit::AsCompiled(unit) => (&unit.parts, &[]),
-            PlacedUnit::Resolved(unit) => (&[], &unit.parts),
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (&[NodeName], &Entries)> {
+        let (local, resolved): (_, &[_]) = match self {
+            PlacedUnit::AsCompiled(unit) => match &unit.parts {
+                Parts::Local(node, entries) => (Some((std::slice::from_ref(node), entries)), &[]),
+                Parts::Scoped { .. } => (None, &[]),
+            },
+            PlacedUnit::Resolved(unit) => (None, &unit.parts),
         };
-        let compiled = compiled.iter().filter_map(|(scope, entries)| match scope {
-            Scope::At(node) => Some((std::slice::from_ref(node), entries)),
-            Scope::Everywhere | Scope::On { .. } => None,
-        });
-        compiled.chain(resolved.iter().map(|it| (&*it.nodes, &it.entries)))
+        let resolved = resolved.iter().map(|it| (&*it.nodes, &*it.entries));
+        local.into_iter().chain(resolved)
     }
 
     pub(crate) fn shared(&self) -> &[SharedPart] {

@@ -21,12 +21,12 @@ use crate::output::compilation::CompiledFlow;
 pub(super) fn combined<'a>(
     flows: impl Iterator<Item = &'a Arc<CompiledFlow>>,
 ) -> Vec<Arc<CompiledFlow>> {
-    let mut flows = flows.map(|flow| flow.flow()).peekable();
-    let Some(first) = flows.peek().cloned() else {
+    let mut flows = flows.peekable();
+    let Some(first) = flows.peek().map(|it| it.flow()) else {
         return Vec::new();
     };
     let mut parts: Vec<(u32, u8, u8)> = Vec::new();
-    for action in flows.flat_map(|flow| flow.actions) {
+    for action in flows.flat_map(|flow| flow.packed.actions()) {
         if let Action::Conjunction { id, clause, n } = action {
             parts.push((id, clause, n));
         }

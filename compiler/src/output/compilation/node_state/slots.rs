@@ -84,6 +84,11 @@ impl Slots {
         self.0.iter()
     }
 
+    /// Makes room for more keys. A growing table reads all its flows.
+    pub(super) fn reserve(&mut self, keys: usize) {
+        self.0.reserve(keys, |slot| hash_of(slot.key()));
+    }
+
     /// Adds a contribution.
     pub(super) fn put(&mut self, contributor: &Contributor, flow: &Arc<CompiledFlow>) {
         let (contributor, flow) = (contributor.clone(), Arc::clone(flow));
