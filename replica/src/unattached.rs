@@ -1,7 +1,7 @@
 //! Pods with a logical switch port that no interface has, read from the northbound database.
 //!
 //! ```text
-//!  rows that are not `up` ─every 30 s─▶ Ports::observe (pure) ─▶ StrandedPods: restarts or reports those that run
+//!  monitor of rows that are not `up` ─every 30 s─▶ Ports::observe (pure) ─▶ StrandedPods: restarts or reports those that run
 //! ```
 //!
 //! A pod that starts is unattached for a moment. So a port counts only after it was down for a
@@ -12,13 +12,14 @@
 use std::{
     collections::{BTreeMap, HashMap},
     hash::{BuildHasher, RandomState},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use tokio::{sync::watch, time::MissedTickBehavior};
 use weft_northd::kubernetes::Client;
 use weft_operator::{UnattachedPod, internal::stranded_pods, stranded::GRACE};
-use weft_ovsdb::{Condition, Connection, Datum, Function, Operation, OperationResult, Row};
+use weft_ovsdb::{Condition, Connection, Datum, Event, Function, Monitor, MonitorTable, Row, Uuid};
 use weft_schema::internal::{TextMap, live_migration::IFACE_IDS, settings::Features};
 use weft_schema::{Table, column::Value as _, keys, nb::LogicalSwitchPort};
 
@@ -38,14 +39,13 @@ pub(crate) async fn report(
         let observe = async {
             loop {
                 tick.tick().await;
-                match northbound.transact(vec![ports_down()]).await {
-                    Ok(results) => {
-                        let down = results.iter().flat_map(rows).filter_map(read);
-                        pods.observe(&ports.observe(down, Instant::now())).await;
-                    }
-                    Err(error) => {
-                        tracing::debug!(%error, "cannot read which ports are down; retrying")
-                    }
+                let Some(mut rows) = RowsDown::watch(&northbound).await else {
+                    continue;
+                };
+                tick.reset_immediately();
+                while rows.follow_until(tick.tick()).await {
+                    let unattached = ports.observe(rows.ports(), Instant::now());
+                    pods.observe(&unattached).await;
                 }
             }
         };
@@ -102,29 +102,72 @@ impl Ports {
     }
 }
 
-/// Selects the ports of interfaces that are not `up`.
-fn ports_down() -> Operation {
-    Operation::Select {
-        table: LogicalSwitchPort::NAME.into(),
-        conditions: vec![
-            Condition::equal("type", ""),
-            Condition::new("up", Function::Excludes, true),
-        ],
-        columns: Some(["name", "options", "up"].map(Into::into).into()),
-    }
+/// The rows of ports that are not `up`. A `select` instead of the monitor would visit all ports,
+/// and hold up the transactions of new pods meanwhile.
+struct RowsDown {
+    monitor: Monitor,
+    /// Whole rows, because the database shares these.
+    rows: HashMap<Uuid, Arc<Row>>,
+    is_current: bool,
 }
 
-fn rows(result: &OperationResult) -> impl Iterator<Item = &Row> {
-    let rows = match result {
-        OperationResult::Rows(rows) => rows.as_slice(),
-        _ => &[],
-    };
-    rows.iter().map(|(_, row)| row)
+impl RowsDown {
+    async fn watch(northbound: &Connection) -> Option<RowsDown> {
+        let is_down = Condition::new("up", Function::Excludes, true);
+        let table = MonitorTable::new(LogicalSwitchPort::NAME).condition([is_down]);
+        let monitor = northbound.monitor(vec![table]).await;
+        let failed = |error: &_| tracing::debug!(%error, "cannot watch ports; retrying");
+        Some(RowsDown {
+            monitor: monitor.inspect_err(failed).ok()?,
+            rows: HashMap::new(),
+            is_current: false,
+        })
+    }
+
+    /// Applies changes until `due` is ready. Returns whether the rows are current then.
+    async fn follow_until(&mut self, due: impl Future) -> bool {
+        let mut due = std::pin::pin!(due);
+        loop {
+            tokio::select! {
+                biased;
+                event = self.monitor.next() => match event {
+                    Some(event) => self.apply(event),
+                    None => return false,
+                },
+                _ = &mut due => return self.is_current,
+            }
+        }
+    }
+
+    fn apply(&mut self, event: Event) {
+        self.is_current = !matches!(event, Event::Disconnected { .. });
+        if matches!(event, Event::Snapshot(_)) {
+            self.rows.clear();
+        }
+        if let Event::Snapshot(changes) | Event::Changes(changes) = event {
+            for change in changes {
+                match change.row {
+                    Some(row) => self.rows.insert(change.uuid, row),
+                    None => self.rows.remove(&change.uuid),
+                };
+            }
+        }
+        // All ports are down while a cluster starts.
+        self.rows.shrink_to(self.rows.len().saturating_mul(4));
+    }
+
+    fn ports(&self) -> impl Iterator<Item = Down> {
+        self.rows.values().filter_map(|row| read(row))
+    }
 }
 
 /// Returns the port of a row. `None` for secondary interfaces, which are attached together with the
 /// first one.
 fn read(row: &Row) -> Option<Down> {
+    let kind = row.get("type").and_then(Datum::as_str);
+    if kind.is_some_and(|kind| !kind.is_empty()) {
+        return None;
+    }
     let options = TextMap::from_datum(row.get("options")?)?;
     let node = options.get(keys::REQUESTED_CHASSIS)?.to_owned();
     if options.contains_key(keys::HOST) {
@@ -157,7 +200,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 
 #[cfg(test)]
 mod tests {
-    use weft_ovsdb::Access;
+    use weft_ovsdb::{Access, Operation};
     use weft_schema::nb::LogicalSwitch;
 
     use super::*;
@@ -253,13 +296,20 @@ mod tests {
         rows.extend(ports.iter().map(Table::insert));
         let northbound = database.connect();
         northbound.transact(rows).await.unwrap();
-        let results = northbound.transact(vec![ports_down()]).await.unwrap();
-        let mut down: Vec<Down> = results
-            .iter()
-            .flat_map(super::rows)
-            .filter_map(read)
-            .collect();
-        down.sort_by_key(|down| format!("{down:?}"));
-        assert_eq!(down, [host("n1"), pod("new", "n1")]);
+        let mut rows = RowsDown::watch(&northbound).await.unwrap();
+        let mut down = async || {
+            assert!(rows.follow_until(std::future::ready(())).await);
+            let mut down = Vec::from_iter(rows.ports());
+            down.sort_by_key(|down| format!("{down:?}"));
+            down
+        };
+        assert_eq!(down().await, [host("n1"), pod("new", "n1")]);
+        let comes_up = Operation::Update {
+            table: LogicalSwitchPort::NAME.into(),
+            conditions: vec![Condition::equal("name", "shop_new")],
+            row: Row::new().with("up", true),
+        };
+        northbound.transact(vec![comes_up]).await.unwrap();
+        assert_eq!(down().await, [host("n1")]);
     }
 }
