@@ -35,8 +35,8 @@ pub(super) struct Compilations {
     pub(super) generation: u64,
     /// Nodes of this controller that have not acknowledged their last generation, or have got none.
     pub(super) behind: BTreeSet<NodeName>,
-    /// Those of them that have got none. Each compilation looks at these, but not at the others,
-    /// which may be thousands while switches are filled.
+    /// Those of them that have reported, and have got none. Each compilation looks at these, but
+    /// not at the others, which may be thousands while nodes connect and switches are filled.
     pub(super) unserved: BTreeSet<NodeName>,
 }
 
@@ -83,7 +83,7 @@ impl Cluster {
         self.zones.begin();
         self.compilations.is_due = false;
         self.goals.compiling = goal;
-        // A node that is not released is unserved.
+        // A node that can be released is unserved.
         let mut uncompiled = self.bound.take_uncompiled();
         uncompiled.append(&mut self.targets.take_uncompiled());
         for name in uncompiled.union(&self.compilations.unserved) {
@@ -184,7 +184,7 @@ impl Cluster {
             true => self.compilations.behind.insert(name.clone()),
             false => self.compilations.behind.remove(name),
         };
-        match member.is_some_and(|member| member.wanted == 0) {
+        match member.is_some_and(|it| it.wanted == 0 && (it.is_trusted || it.released)) {
             true => self.compilations.unserved.insert(name.clone()),
             false => self.compilations.unserved.remove(name),
         };

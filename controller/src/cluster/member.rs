@@ -367,7 +367,8 @@ impl Cluster {
         }
         member.bridge = bridge;
         // Not for the node of another controller, which writes to it.
-        if !std::mem::replace(&mut member.is_trusted, true) && is_ours {
+        let is_first = !std::mem::replace(&mut member.is_trusted, true);
+        if is_first && is_ours {
             effects.push(ClusterEffect::Believe(name.clone(), true));
         }
         // The compiler has dropped the node's flows, but its session still has them.
@@ -379,6 +380,9 @@ impl Cluster {
         // The first report may contain no input for the compiler, but a compilation is needed to
         // release the node.
         self.compilations.is_due |= is_ours && !member.released && member.compiled.is_some();
+        if is_first {
+            self.note_progress(name);
+        }
         self.set_plugs(name, &facts.plugs);
         self.withdraw_assumed_id(name, facts.system_id.as_ref());
         self.set_system_id(name, facts.system_id.clone());

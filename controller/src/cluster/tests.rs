@@ -555,6 +555,29 @@ fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
 }
 
 #[test]
+fn a_compilation_visits_no_node_that_has_never_answered() {
+    let visits_among = |nodes: u8| {
+        let names = Vec::from_iter((1..=nodes).map(|node| format!("n{node}")));
+        let mut bench = Bench::new(&Vec::from_iter(names.iter().map(String::as_str)));
+        bench.rows(network());
+        bench.reports("n1", Some("192.0.2.1"));
+        bench.now.instant += Duration::from_secs(60);
+        bench.handle(ClusterEvent::Tick);
+        assert_eq!(bench.compiled().len(), 1);
+
+        let before = VISITS.get();
+        let rows = weft_ovsdb::Event::Changes(numbered(10..11).0);
+        assert!(inputs(&bench.handle(ClusterEvent::Northbound(rows))).is_some());
+        bench.compiled();
+        let visits = VISITS.get() - before;
+        bench.reports("n3", Some("192.0.2.3"));
+        assert!(bench.compiled()["n3"].is_some(), "a late node is served");
+        visits
+    };
+    assert_eq!(visits_among(200), visits_among(3));
+}
+
+#[test]
 fn claims_that_change_while_their_node_is_not_trusted_are_used_afterwards() {
     let mut bench = Bench::new(&["n1", "n2"]);
     let (mut rows, mut claims) = numbered(1..5);
