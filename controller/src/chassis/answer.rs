@@ -6,9 +6,10 @@
 //! - `ovn-installed` is never set before the other keys. Only a [refusal](Answer::refusal)
 //!   removes it.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
 
+use rustc_hash::FxBuildHasher;
 use uuid::Uuid;
 use weft_ovsdb::{Condition, Operation};
 use weft_schema::internal::holder::AnyInterface;
@@ -125,7 +126,7 @@ impl Written {
 }
 
 fn digest(value: impl Hash) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+    FxBuildHasher.hash_one(value)
 }
 
 /// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks
