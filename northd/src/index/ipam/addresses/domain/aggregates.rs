@@ -31,6 +31,9 @@ pub(super) struct Aggregates {
     fixed: BTreeSet<Arc<str>>,
     /// Aggregates that a node has got or lost since [`Aggregates::take_changed`].
     changed: BTreeSet<Span>,
+    /// So many spans at the start of the space are not fresh. Otherwise each node of a new cluster
+    /// would look at the aggregates of all nodes before it.
+    spent: usize,
     /// Counts releases.
     clock: u64,
 }
@@ -69,6 +72,7 @@ impl Aggregates {
             released: BTreeMap::new(),
             fixed: BTreeSet::new(),
             changed: BTreeSet::new(),
+            spent: 0,
             clock: 0,
         }
     }
@@ -182,12 +186,15 @@ impl Aggregates {
     /// aggregate in it may be in use.
     pub(super) fn reserve(&mut self, network: &NetworkId, subnet: Span) {
         self.release_idle(subnet);
+        self.end_reservation(network);
         self.reserved.insert(network.clone(), subnet);
     }
 
     /// Ends a reservation.
     pub(super) fn end_reservation(&mut self, network: &NetworkId) {
-        self.reserved.remove(network);
+        if self.reserved.remove(network).is_some() {
+            self.spent = 0;
+        }
     }
 
     /// Gives a node the aggregates that its `spec.podCIDRs` names. Its other aggregates stay until
@@ -230,6 +237,10 @@ impl Aggregates {
         };
         self.clock = self.clock.saturating_add(1);
         self.released.insert(aggregate.span, self.clock);
+        // One of another length has covered spans that no node has had.
+        if aggregate.span.length() != self.length() {
+            self.spent = 0;
+        }
         self.changed.insert(aggregate.span);
         if let Some(firsts) = self.nodes.get_mut(&aggregate.node) {
             firsts.remove(&first);
@@ -289,25 +300,58 @@ impl Aggregates {
         sixteenth.clamp(24, BLOCK_LENGTH).max(self.space.length())
     }
 
-    /// An aggregate that no node has had; else the one that was released first; else one that a
-    /// node has and does not use.
-    fn free(&self, node: &Arc<str>) -> Option<Span> {
-        let spans = || self.space.split(self.length());
-        let is_free = |span: &Span| self.owner_of(*span).is_none();
-        let is_unused = |span: &Span| is_free(span) && self.overlapping(*span).next().is_none();
-        let mut fresh = spans()
-            .filter(|span| !self.released.contains_key(span))
-            .filter(is_unused);
-        let fresh = match self.fixed.contains(node) {
-            // `spec.podCIDRs` are assigned from the start of the space.
-            true => fresh.last(),
-            false => fresh.next(),
-        };
+    /// Returns whether a span is part of no aggregate and no reserved subnet.
+    fn is_unused(&self, span: Span) -> bool {
+        self.overlapping(span).next().is_none() && self.owner_of(span).is_none()
+    }
+
+    /// An aggregate that no node has had, which is called *fresh*.
+    fn fresh(&mut self, node: &Arc<str>) -> Option<Span> {
+        let is_fresh = |span: &Span| !self.released.contains_key(span) && self.is_unused(*span);
+        let spans = self.space.split(self.length()).enumerate().skip(self.spent);
+        let mut fresh = spans.filter(|(_, span)| is_fresh(span));
+        let (spent, first) = fresh.next()?;
+        // `spec.podCIDRs` are assigned from the start of the space.
+        let last = self.fixed.contains(node).then(|| fresh.last()).flatten();
+        self.spent = spent;
+        Some(last.map_or(first, |(_, span)| span))
+    }
+
+    /// A fresh aggregate; else the one that was released first; else one that a node has and does
+    /// not use.
+    fn free(&mut self, node: &Arc<str>) -> Option<Span> {
+        let fresh = self.fresh(node);
         let released = || {
-            let unused = self.released.iter().filter(|(span, _)| is_unused(span));
+            let unused = self.released.iter().filter(|it| self.is_unused(*it.0));
             let oldest = unused.min_by_key(|(_, time)| **time);
             oldest.map(|(span, _)| *span)
         };
-        fresh.or_else(released).or_else(|| spans().find(is_free))
+        let mut spans = self.space.split(self.length());
+        let idle = || spans.find(|span| self.owner_of(*span).is_none());
+        fresh.or_else(released).or_else(idle)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_span_that_was_passed_over_is_taken_once_it_is_unused() {
+        let span = |text: &str| Span::of(text.parse().expect("a network"));
+        let mut all = Aggregates::new(span("10.0.0.0/16"));
+        let take = |all: &mut Aggregates, node: &str| {
+            assert!(all.take(&node.into()));
+            all.of_node(node).next().expect("it has one").span
+        };
+        let (network, fixed) = (NetworkId::Namespace("shop".into()), Arc::from("fixed"));
+        all.reserve(&network, span("10.0.0.0/24"));
+        all.fix(&fixed, &[span("10.0.1.0/25")]).expect("unused");
+        assert_eq!(take(&mut all, "a"), span("10.0.2.0/24"));
+        all.reserve(&network, span("10.0.9.0/24"));
+        assert_eq!(take(&mut all, "b"), span("10.0.0.0/24"));
+        assert_eq!(take(&mut all, "c"), span("10.0.3.0/24"));
+        all.fix(&fixed, &[]).expect("nothing to refuse");
+        assert_eq!(take(&mut all, "d"), span("10.0.1.0/24"));
     }
 }
