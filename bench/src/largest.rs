@@ -17,7 +17,7 @@ use weft_fabric::switch::{flows, groups};
 use crate::connections::{await_answer, connections};
 use crate::process;
 use crate::report::{Report, median};
-use crate::running::{PATIENCE, Running, flow_count};
+use crate::running::{PATIENCE, Running};
 
 /// Measures the switch of the first node in both clusters.
 pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
@@ -93,7 +93,7 @@ async fn refill(node: &Node, flows: usize) -> Result<(Duration, Duration, u32)> 
     let mut ticks = tokio::time::interval(POLL);
     loop {
         let text = node.ofctl(&["dump-aggregate", "%"]).await?;
-        if flow_count(&text)? >= u64::try_from(flows)? {
+        if weft_fabric::switch::flow_count(&text)? >= flows {
             let (elapsed, pid) = (began.elapsed(), process::behind(&node.openflow()).await?);
             return Ok((elapsed, process::cpu(pid)?, pid));
         }

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use tokio::process::{Child, Command};
 use weft_cni::netns::Netns;
 use weft_fabric::fabric::Fabric;
@@ -101,13 +101,6 @@ pub(crate) fn northbound() -> Result<Connection> {
         nb::DATABASE,
         ConnectOptions::default(),
     ))
-}
-
-/// Returns the number of flows in the output of `ovs-ofctl dump-aggregate`.
-pub(crate) fn flow_count(text: &str) -> Result<u64> {
-    let count = text.split_once("flow_count=");
-    let count = count.and_then(|(_, rest)| rest.trim().parse().ok());
-    count.with_context(|| format!("ovs-ofctl has printed no flow count: {text}"))
 }
 
 /// Replaces the file of manifests with this name.

@@ -18,7 +18,6 @@ use weft_schema::{RowId, Table as _, keys};
 
 use super::system::{Chassis, output};
 use crate::network;
-use crate::running::flow_count;
 
 /// A real Open vSwitch with a dummy datapath.
 pub(super) struct Switch {
@@ -107,7 +106,8 @@ impl Switch {
         let socket = self.node.ovsdb().with_file_name("br-int.mgmt");
         let bridge = format!("unix:{}", socket.display());
         let words = ["--timeout=120", "-OOpenFlow15", "dump-aggregate", &bridge];
-        flow_count(&block_in_place(|| output("ovs-ofctl", &words))?)
+        let text = block_in_place(|| output("ovs-ofctl", &words))?;
+        Ok(weft_fabric::switch::flow_count(&text)?.try_into()?)
     }
 
     fn note(&mut self, row: &Row) {

@@ -3,11 +3,12 @@
 
 use std::net::Ipv4Addr;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use serde_json::{Value, json};
 use weft_fabric::{
     node::BR_INT,
     probe::{Family, Probe, probe_all},
+    switch::flow_count,
 };
 use weft_schema::{Table, nb::AddressSet};
 
@@ -87,9 +88,7 @@ pub(super) async fn huge_sets_and_lists_of_acls_lose_no_denial() -> anyhow::Resu
         let flows = async || {
             // Entries of the record of connections have longer cookies, and follow the traffic.
             let compiled = ["dump-aggregate", BR_INT, "cookie=0/0xffffffff00000000"];
-            let text = b.node().ofctl(&compiled).await?;
-            let (_, count) = text.split_once("flow_count=").context("no count")?;
-            anyhow::Ok(count.trim().parse::<usize>()?)
+            flow_count(&b.node().ofctl(&compiled).await?)
         };
         // Beyond 1,000 ACLs, a member has a power of two of flows, each with a share of them.
         for (members, rules, of_member) in [(100_000, 3, 1), (0, 5_000, 8)] {
