@@ -63,7 +63,7 @@ impl Shared {
 
 impl Default for Shared {
     fn default() -> Shared {
-        let lines = Allowance::new(BUNDLE_LINES, Duration::from_secs(1));
+        let lines = Allowance::new(BUNDLE_LINES_OF_ALL, Duration::from_secs(1));
         Shared {
             turns: Arc::default(),
             known: Arc::default(),
@@ -324,7 +324,7 @@ impl Reporter {
 }
 
 /// Number of log lines about the bundles of all nodes in a second.
-const BUNDLE_LINES: usize = 100;
+const BUNDLE_LINES_OF_ALL: usize = 100;
 
 #[cfg(test)]
 mod tests {

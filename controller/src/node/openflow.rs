@@ -109,7 +109,7 @@ impl Task {
             trouble: Trouble::after(GRACE),
             lines: Allowance::of_log_lines(),
             reads: Allowance::of_log_lines(),
-            bundles: Allowance::new(BUNDLE_LINES, Duration::from_secs(60)),
+            bundles: Allowance::new(BUNDLE_LINES_OF_NODE, Duration::from_secs(60)),
             track: settings.track,
             recorded_layers: Arc::default(),
             began: now,
@@ -442,8 +442,8 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time until an unreachable switch is logged as a warning. A new bridge needs a moment to listen,
 /// and each change on the node causes another attempt.
 const GRACE: Duration = Duration::from_secs(2);
-/// Number of log lines about acknowledged bundles in a minute.
-const BUNDLE_LINES: usize = 1_000;
+/// Number of log lines about the acknowledged bundles of one node in a minute.
+const BUNDLE_LINES_OF_NODE: usize = 1_000;
 /// Time for a switch to update its cached flows after the session has withdrawn from DNS
 /// (`session/packets/dns.rs`). Until then, it still sends DNS queries.
 const LINGER: Duration = Duration::from_secs(1);
