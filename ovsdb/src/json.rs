@@ -10,6 +10,7 @@
 //! Decoders read either through [`Json`].
 //!
 //! Invariant: of several members with the same name, [`Json::get`] and a [`Value`] take the last.
+//! [`Json::as_members`] of a tape returns all of them, in the order of the text.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -8,7 +8,7 @@
 
 mod packed;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ impl Replica {
         updates: impl Json<'a>,
         schema: &DatabaseSchema,
     ) -> Result<Vec<RowChange>, String> {
-        let mut changes = Vec::new();
+        let (mut changes, mut seen) = (Vec::new(), BTreeSet::new());
         for (name, rows) in updates.as_members().ok_or("updates are not an object")? {
             let (name, table) = schema
                 .tables
@@ -76,6 +76,10 @@ impl Replica {
                     .ok_or_else(|| format!("{uuid:?} is not a UUID"))?;
                 let at =
                     |problem: String| format!("update of row {uuid} of table {name}: {problem}");
+                // Each repetition would cost a copy of the row, and the limit counts only the last.
+                if !seen.insert((uuid, name)) {
+                    return Err(at("the message has two of them".to_owned()));
+                }
                 let of_table = self.tables.entry(name.clone()).or_default();
                 let row =
                     match change(update).ok_or_else(|| at("neither old nor new".to_owned()))? {

@@ -213,6 +213,22 @@ fn updates_that_do_not_fit_are_errors() {
 }
 
 #[test]
+fn a_row_that_a_message_lists_twice_is_refused() {
+    let row = Uuid::from_u128(0xab).to_string();
+    let update = |row: &str| format!(r#""{row}": {{"insert": {{"name": "x"}}}}"#);
+    let (lower, upper) = (update(&row), update(&row.to_uppercase()));
+    for text in [
+        format!(r#"{{"Zoo": {{{lower}, {lower}}}}}"#),
+        format!(r#"{{"Zoo": {{{lower}, {upper}}}}}"#),
+        format!(r#"{{"Zoo": {{{lower}}}, "Zoo": {{{lower}}}}}"#),
+    ] {
+        let tape = crate::jsonrpc::tape_of(text.as_bytes()).expect("JSON");
+        let refusal = Replica::default().apply(tape.root(), &schema());
+        assert!(refusal.expect_err(&text).contains("two of them"));
+    }
+}
+
+#[test]
 fn a_limited_copy_counts_its_current_rows_and_refuses_more_than_the_limit() {
     let schema = schema();
     let update =
