@@ -63,20 +63,25 @@ impl Message {
     /// # Errors
     /// If the text is not JSON, or not a message.
     pub fn parse(text: &[u8]) -> Result<Message, MessageError> {
-        let values = |all: Vec<Node<'_>>| all.into_iter().map(Json::to_value).collect();
-        Ok(match Received::of(&tape_of(text)?)? {
-            Received::Request { method, params, id } => Message::Request {
-                method: method.to_owned(),
-                params: values(params),
-                id: id.to_value(),
+        let mut root: Value = serde_json::from_slice(text).map_err(MessageError::of)?;
+        let kind = Kind::of(&root)?;
+        let mut take = |name| root.get_mut(name).map(Value::take).unwrap_or_default();
+        let (id, method) = (take("id"), take("method"));
+        let method = method.as_str().unwrap_or_default().to_owned();
+        let params = match take("params") {
+            Value::Array(params) => params,
+            _ => Vec::new(),
+        };
+        Ok(match kind {
+            Kind::Request => Message::Request { method, params, id },
+            Kind::Notification => Message::Notification { method, params },
+            Kind::Result => Message::Response {
+                id,
+                result: Ok(take("result")),
             },
-            Received::Notification { method, params } => Message::Notification {
-                method: method.to_owned(),
-                params: values(params),
-            },
-            Received::Response { id, result } => Message::Response {
-                id: id.to_value(),
-                result: result.map(Json::to_value),
+            Kind::Error => Message::Response {
+                id,
+                result: Err(take("error")),
             },
         })
     }
@@ -101,39 +106,72 @@ pub(crate) enum Received<'a> {
 
 impl<'a> Received<'a> {
     pub(crate) fn of(tape: &'a Tape<'a>) -> Result<Received<'a>, MessageError> {
-        let refuse = |problem: &str| Err(MessageError(problem.to_owned()));
-        if tape.root().as_members().is_none() {
+        let kind = Kind::of(tape.root())?;
+        let member = |name| tape.root().get(name).unwrap_or(Node::NULL);
+        let (id, method) = (member("id"), member("method").as_str().unwrap_or_default());
+        let params = Vec::from_iter(member("params").as_elements().into_iter().flatten());
+        Ok(match kind {
+            Kind::Request => Received::Request { method, params, id },
+            Kind::Notification => Received::Notification { method, params },
+            Kind::Result => Received::Response {
+                id,
+                result: Ok(member("result")),
+            },
+            Kind::Error => Received::Response {
+                id,
+                result: Err(member("error").to_value()),
+            },
+        })
+    }
+}
+
+/// What a valid message is.
+enum Kind {
+    Request,
+    Notification,
+    Result,
+    Error,
+}
+
+impl Kind {
+    /// Checks the members of a message. One that is null counts as absent.
+    fn of<'a>(root: impl Json<'a>) -> Result<Kind, MessageError> {
+        let refuse = |problem: &str| Err(MessageError::of(problem));
+        if root.as_members().is_none() {
             return refuse("not an object");
         }
-        let member = |name| tape.root().get(name).unwrap_or(Node::NULL);
-        let (id, method) = (member("id"), member("method"));
-        if method.is_null() {
-            let result = match (member("result"), member("error")) {
-                _ if id.is_null() => return refuse("neither method nor id"),
-                (result, error) if error.is_null() => Ok(result),
-                (result, error) if result.is_null() => Err(error.to_value()),
-                _ => return refuse("both result and error"),
+        let member = |name| root.get(name).filter(|it| !it.is_null());
+        let has = |name| member(name).is_some();
+        let Some(method) = member("method") else {
+            return match (has("id"), has("result"), has("error")) {
+                (false, ..) => refuse("neither method nor id"),
+                (true, _, false) => Ok(Kind::Result),
+                (true, false, true) => Ok(Kind::Error),
+                (true, true, true) => refuse("both result and error"),
             };
-            return Ok(Received::Response { id, result });
-        }
+        };
         let Some(method) = method.as_str() else {
             return refuse("method is not a string");
         };
-        let params = match member("params").as_elements() {
-            Some(params) => params.collect(),
-            None if member("params").is_null() => Vec::new(),
-            None => return refuse(&format!("params of {method:?} are not an array")),
-        };
-        Ok(match id.is_null() {
-            true => Received::Notification { method, params },
-            false => Received::Request { method, params, id },
+        if member("params").is_some_and(|it| it.as_elements().is_none()) {
+            return refuse(&format!("params of {method:?} are not an array"));
+        }
+        Ok(match has("id") {
+            true => Kind::Request,
+            false => Kind::Notification,
         })
+    }
+}
+
+impl MessageError {
+    fn of(problem: impl ToString) -> MessageError {
+        MessageError(problem.to_string())
     }
 }
 
 /// Parses the text of a message for [`Received::of`].
 pub(crate) fn tape_of(text: &[u8]) -> Result<Tape<'_>, MessageError> {
-    Tape::parse(text).map_err(|error| MessageError(error.to_string()))
+    Tape::parse(text).map_err(MessageError::of)
 }
 
 /// Writes a request, or with a null id a notification.
