@@ -155,6 +155,12 @@ impl Compiler {
 
 /// Like [`apply_update`] for each input, in an order that makes a large compilation faster.
 pub fn apply_updates(compiler: &mut Compiler, updates: Vec<Update>) {
+    // Before any other update drops the cells that tell which addresses a port has had.
+    for update in &updates {
+        if let Update::Nb(RowUpdate::LogicalSwitchPort(port, _)) = update {
+            compiler.reuse.observe(&compiler.engine, *port);
+        }
+    }
     by_namespace(updates).for_each(|update| apply_update(compiler, update));
 }
 
