@@ -95,7 +95,7 @@ impl Framer {
     /// much, and the parsed message 16 times as much.
     ///
     /// Here an element stands for 64 bytes of memory. An object with one key takes ten times as
-    /// much in a `serde_json::Value`, as a schema and an error become.
+    /// much in a `serde_json::Value`. Schemas and errors are converted to such values.
     pub(crate) fn for_rows(bytes_max: usize) -> Framer {
         const ELEMENT: usize = 64;
         let bytes_max = bytes_max.max(ROWS_MIN);

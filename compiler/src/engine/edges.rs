@@ -1,7 +1,7 @@
 //! The dependencies and effects of a computed cell, as of its last computation.
 //!
-//! Must not: take more than two allocations, or 4 bytes for a read or a demand. A pod has a hundred
-//! of these.
+//! Must not: take more than two allocations, or more than 4 bytes for a read or a demand. A pod
+//! has about a hundred of these.
 
 use super::{CellId, Emitted, Program};
 

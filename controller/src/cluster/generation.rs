@@ -35,8 +35,8 @@ pub(super) struct Compilations {
     pub(super) generation: u64,
     /// Nodes of this controller that have not acknowledged their last generation, or have got none.
     pub(super) behind: BTreeSet<NodeName>,
-    /// Those of them that have reported, and have got none. Each compilation looks at these, but
-    /// not at the others, which may be thousands while nodes connect and switches are filled.
+    /// Nodes of `behind` that have reported but have no generation yet. Each compilation looks at
+    /// these. The others may be thousands while nodes connect and switches are filled.
     pub(super) unserved: BTreeSet<NodeName>,
 }
 
@@ -83,7 +83,7 @@ impl Cluster {
         self.zones.begin();
         self.compilations.is_due = false;
         self.goals.compiling = goal;
-        // A node that can be released is unserved.
+        // `unserved` contains each node that can be released now.
         let mut uncompiled = self.bound.take_uncompiled();
         uncompiled.append(&mut self.targets.take_uncompiled());
         for name in uncompiled.union(&self.compilations.unserved) {

@@ -389,7 +389,7 @@ impl fmt::Debug for PackedFlow {
 const HOLES_MAX: usize = 28;
 /// Longest message of a template with holes, in bytes.
 const LENGTH_MAX: usize = 768;
-/// Most messages are not longer, in bytes.
+/// Length that most messages do not exceed, in bytes.
 const LENGTH_USUAL: usize = 256;
 /// Most templates that a packer remembers for a class.
 const TEMPLATES_MAX: usize = 8;

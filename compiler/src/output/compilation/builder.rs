@@ -163,5 +163,5 @@ fn hash_of(flow: &CompiledFlow) -> u64 {
     FxBuildHasher.hash_one(flow.key())
 }
 
-/// The unit of a pod's port has no more flows.
+/// Most flows in the unit of a pod's port.
 const USUAL_FLOWS: usize = 16;

@@ -30,7 +30,7 @@ pub(super) type DirectiveChanges = Vec<(DirectiveKey, Option<Arc<Directive>>)>;
 pub struct NodeUpdate {
     /// The node's own flows and groups in no particular order, and all its meters.
     pub delta: NodeDelta,
-    /// All own flows of a node that has had none, in place of those of `delta`. At a start, a
+    /// All own flows in place of those of `delta`, if the receiver has none yet. At a start, a
     /// [`FlowChange`] for each would take half as much memory as the flows.
     pub first_flows: Vec<Arc<CompiledFlow>>,
     /// All layers of the node, if one has changed.

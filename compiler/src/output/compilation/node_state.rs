@@ -160,7 +160,7 @@ impl NodeState {
     }
 
     /// Adds all flows of a unit before the compilation ends. Units come in no order of nodes, and
-    /// one node after the other waits far less for memory.
+    /// adding them node by node causes fewer cache misses.
     pub(super) fn put_later(&mut self, contributor: &Contributor, unit: &Arc<CompiledUnit>) {
         self.unlisted.push((contributor.clone(), Arc::clone(unit)));
     }

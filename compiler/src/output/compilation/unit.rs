@@ -127,7 +127,7 @@ pub(crate) struct CompiledUnit {
 pub(crate) enum Parts {
     /// All are for one known node, and no flow is conjunctive. The units of pods are such.
     Local(NodeName, Entries),
-    /// Any others. If there are some, they have to be placed.
+    /// The entries of all other units. They need placement.
     Scoped {
         /// One part for each scope. None is empty.
         parts: Box<[(Scope, Arc<Entries>)]>,

@@ -31,8 +31,8 @@ pub(super) struct Aggregates {
     fixed: BTreeSet<Arc<str>>,
     /// Aggregates that a node has got or lost since [`Aggregates::take_changed`].
     changed: BTreeSet<Span>,
-    /// So many spans at the start of the space are not fresh. Otherwise each node of a new cluster
-    /// would look at the aggregates of all nodes before it.
+    /// Number of spans at the start of the space that are known not to be fresh. Without it, each
+    /// node of a new cluster would look at the aggregates of all nodes before it.
     spent: usize,
     /// Counts releases.
     clock: u64,
@@ -237,7 +237,7 @@ impl Aggregates {
         };
         self.clock = self.clock.saturating_add(1);
         self.released.insert(aggregate.span, self.clock);
-        // One of another length has covered spans that no node has had.
+        // An aggregate of another length may have covered fresh spans.
         if aggregate.span.length() != self.length() {
             self.spent = 0;
         }
