@@ -93,7 +93,7 @@ async fn refill(node: &Node, flows: usize) -> Result<(Duration, Duration, u32)> 
     let mut ticks = tokio::time::interval(POLL);
     loop {
         let text = node.ofctl(&["dump-aggregate", "%"]).await?;
-        if weft_fabric::switch::flow_count(&text)? >= flows {
+        if weft_fabric::internal::flow_count(&text)? >= flows {
             let (elapsed, pid) = (began.elapsed(), process::behind(&node.openflow()).await?);
             return Ok((elapsed, process::cpu(pid)?, pid));
         }

@@ -16,6 +16,7 @@
 //! - [`switch`]: flows and counters of the switches.
 //! - [`patience`]: time limits, longer on a slow machine.
 
+mod aggregate;
 mod edge;
 pub mod expectation;
 pub mod fabric;
@@ -39,6 +40,7 @@ mod unixctl;
 /// Items for weft's other crates. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::aggregate::flow_count;
     pub use crate::edge::{
         Client, POOLS, await_alive, await_watches, remove_flows, set_silent, set_up_host,
         set_up_host_in, watches, write_flows,

@@ -118,16 +118,6 @@ pub fn changed(before: &BTreeSet<String>, after: &BTreeSet<String>) -> (usize, u
     )
 }
 
-/// Returns the number of flows in the output of `ovs-ofctl dump-aggregate`.
-///
-/// # Errors
-/// If the text has no such number.
-pub fn flow_count(text: &str) -> anyhow::Result<usize> {
-    let count = text.split_once("flow_count=");
-    let count = count.and_then(|(_, rest)| rest.trim().parse().ok());
-    count.with_context(|| format!("ovs-ofctl has printed no flow count: {text}"))
-}
-
 fn in_order(group: &str) -> String {
     let mut parts: Vec<&str> = group.split(",bucket=").collect();
     if group.contains("type=select")

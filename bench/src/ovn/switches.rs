@@ -107,7 +107,7 @@ impl Switch {
         let bridge = format!("unix:{}", socket.display());
         let words = ["--timeout=120", "-OOpenFlow15", "dump-aggregate", &bridge];
         let text = block_in_place(|| output("ovs-ofctl", &words))?;
-        Ok(weft_fabric::switch::flow_count(&text)?.try_into()?)
+        Ok(weft_fabric::internal::flow_count(&text)?.try_into()?)
     }
 
     fn note(&mut self, row: &Row) {

@@ -6,9 +6,9 @@ use std::net::Ipv4Addr;
 use anyhow::ensure;
 use serde_json::{Value, json};
 use weft_fabric::{
+    internal::flow_count,
     node::BR_INT,
     probe::{Family, Probe, probe_all},
-    switch::flow_count,
 };
 use weft_schema::{Table, nb::AddressSet};
 
