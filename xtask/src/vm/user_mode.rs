@@ -42,6 +42,12 @@ fn build(name: &str, options: &str) -> Result<PathBuf> {
         fs::rename(sources.join("linux"), folder.join("linux"))?;
         Ok(fs::remove_dir_all(work)?)
     })?;
+    let limit = fs::read_to_string("/proc/sys/vm/max_map_count").unwrap_or_default();
+    if limit.trim().parse().is_ok_and(|it: u32| it < MAPS_MIN) {
+        println!(
+            "-- a guest's process above 250 MiB may hang; sysctl vm.max_map_count={MAPS_MIN} prevents that"
+        );
+    }
     Ok(folder.join("linux"))
 }
 
@@ -100,6 +106,9 @@ fn compile(sources: &Path, options: &str) -> Result<()> {
     make(&[&format!("-j{processors}")]).map(drop)
 }
 
+/// Each page of a guest's process may be a mapping of the host. At the host's limit, the process
+/// repeats its page fault forever.
+const MAPS_MIN: u32 = 1 << 20;
 const OPTIONS: &str = include_str!("user_mode.config");
 const OPTIONS_OF_NODES: &str = include_str!("user_mode_node.config");
 const SUITE: &str = "trixie-backports";
