@@ -89,6 +89,7 @@ bench: build plugin ## the measurements behind the numbers in docs/performance (
 	@$(if $(filter-out underlay,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench underlay)
 	@$(if $(filter-out record,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench record)
 	@$(if $(filter-out peers,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench peers)
+	@$(if $(filter largest,$(BENCH)),$(SETUP) build fabric test vm -- cargo xtask vm -- target/release/weft-bench largest)
 
 bench-scale: build ## how weft grows from 125 to 5,000 simulated nodes (SCALE="--nodes 125,250" passes options, SCALE=--help lists them)
 	@$(SETUP) build -- cargo build --release --locked --quiet --package weft-bench-scale --target-dir target
