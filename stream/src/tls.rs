@@ -36,7 +36,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{CipherSuite, ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_rustls::{TlsConnector, TlsStream};
@@ -288,9 +288,18 @@ impl TlsClient {
     }
 }
 
+/// Returns the algorithms, with AES-128 first as in Kubernetes. A start encrypts gigabytes of
+/// flows, and AES-256 takes 14 rounds for each block instead of 10.
+fn provider() -> CryptoProvider {
+    let mut provider = rustls::crypto::ring::default_provider();
+    let suites = &mut provider.cipher_suites;
+    suites.sort_by_key(|it| it.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    provider
+}
+
 impl Loaded {
     fn new(files: &TlsFiles) -> Result<Loaded, TlsError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(provider());
         let material = Material::read(files, &provider)?;
         let unusable = |error: &dyn fmt::Display| TlsError::Unusable {
             path: files.certificate.clone(),

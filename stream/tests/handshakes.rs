@@ -1,10 +1,13 @@
-//! Peers that connect and then send nothing.
+//! Handshakes with peers that connect and then send nothing.
 
 use std::time::Duration;
 
+use rustls::CipherSuite;
+use rustls::server::Acceptor;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use tokio_rustls::LazyConfigAcceptor;
 use weft_stream::pki::Period;
 use weft_stream::{Listener, Passive, Remote, dial};
 
@@ -67,6 +70,24 @@ async fn dials_take_turns_and_each_has_its_whole_limit() {
         by_turn[turn] += 1;
     }
     assert_eq!(by_turn, [16; 4]);
+}
+
+#[tokio::test]
+async fn a_client_offers_aes_128_first() {
+    let world = World::new();
+    let client = to(&load(&world.controller(Period::days(1))), "n1");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
+    let remote = Remote::Ssl {
+        host: "127.0.0.1".to_owned(),
+        port: listener.local_addr().expect("an address").port(),
+    };
+    let reads = async {
+        let (stream, _) = listener.accept().await.expect("a connection");
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
+        start.expect("a hello").client_hello().cipher_suites()[0]
+    };
+    let (_, first) = tokio::join!(dial(&remote, Some(&client), PATIENCE), reads);
+    assert_eq!(first, CipherSuite::TLS13_AES_128_GCM_SHA256);
 }
 
 const TURN: Duration = Duration::from_millis(250);
