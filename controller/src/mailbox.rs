@@ -255,5 +255,14 @@ mod tests {
             );
         }
         assert_eq!(delivery.flows[old.key()], Some(new));
+
+        let mut delivery = Delivery::default();
+        let mut update = NodeUpdate {
+            first_flows: vec![Arc::clone(&old)],
+            ..NodeUpdate::default()
+        };
+        update.delta.flows = vec![FlowChange::Remove(old.key().clone())];
+        delivery.update(update, None);
+        assert!(delivery.own_flows().eq([(old.key(), None)]));
     }
 }
