@@ -18,6 +18,7 @@ use uuid::Uuid;
 use weft_ovsdb::Operation;
 use weft_schema::Table;
 use weft_schema::health_check::{self, Endpoint};
+use weft_schema::internal::held;
 use weft_schema::nb::{LoadBalancer, LoadBalancerHealthCheck};
 
 use crate::maps::SetOrRemove as _;
@@ -26,7 +27,7 @@ use crate::maps::SetOrRemove as _;
 #[derive(Debug, Default)]
 pub(crate) struct Results {
     /// Load balancers with health checks.
-    balancers: BTreeMap<Uuid, Arc<LoadBalancer>>,
+    balancers: BTreeMap<Uuid, LoadBalancer>,
     checks: BTreeMap<Uuid, Arc<LoadBalancerHealthCheck>>,
     /// Load balancers, by the logical switch ports of their checked endpoints.
     of_port: BTreeMap<String, BTreeSet<Uuid>>,
@@ -37,13 +38,13 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    pub(crate) fn set_balancer(&mut self, uuid: Uuid, row: Option<&Arc<LoadBalancer>>) {
+    pub(crate) fn set_balancer(&mut self, uuid: Uuid, row: Option<&Arc<held::LoadBalancer>>) {
         let row = row.filter(|row| !row.health_check.is_empty());
         let before = self.endpoints(uuid);
         if row.is_none() && !self.balancers.contains_key(&uuid) {
             return;
         }
-        self.balancers.set_or_remove(uuid, row.cloned());
+        self.balancers.set_or_remove(uuid, row.map(|it| it.view()));
         self.update_endpoints(uuid, &before);
     }
 
@@ -151,8 +152,8 @@ impl Results {
 mod tests {
     use super::*;
 
-    fn balancer(endpoints: &str) -> Arc<LoadBalancer> {
-        Arc::new(LoadBalancer {
+    fn balancer(endpoints: &str) -> Arc<held::LoadBalancer> {
+        Arc::new(held::LoadBalancer::of(&LoadBalancer {
             uuid: BALANCER,
             vips: BTreeMap::from([("10.96.0.1:80".to_owned(), endpoints.to_owned())]),
             health_check: vec![CHECK],
@@ -160,7 +161,7 @@ mod tests {
                 .map(|(address, value)| (address.to_owned(), value.to_owned()))
                 .into(),
             ..LoadBalancer::default()
-        })
+        }))
     }
 
     fn check(offline: &str) -> Arc<LoadBalancerHealthCheck> {
@@ -188,7 +189,7 @@ mod tests {
     fn written(results: &mut Results, down: &[&str]) -> String {
         let is_down = |port: &str| down.contains(&port);
         let operations = results.write_back(is_down);
-        let balancer = Arc::clone(&results.balancers[&BALANCER]);
+        let balancer = results.balancers[&BALANCER].clone();
         let old = Arc::clone(&results.checks[&CHECK]);
         let mut new = LoadBalancerHealthCheck::clone(&old);
         health_check::set_offline(&mut new, &results.offline(&balancer, &old, is_down));

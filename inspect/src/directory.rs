@@ -25,12 +25,13 @@ use weft_compiler::Binding;
 use weft_compiler::internal::Update;
 use weft_expr::Mac;
 use weft_schema::internal::PortRow;
+use weft_schema::internal::held::LoadBalancer;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::internal::staged::is_staged;
 use weft_schema::internal::{AclRow, GroupRow};
 use weft_schema::internal::{RowUpdate, SERVICE_NETWORKS};
 use weft_schema::keys;
-use weft_schema::nb::{self, LoadBalancer};
+use weft_schema::nb;
 
 use crate::gateways::NextHop;
 use crate::shared::ChangeKind;
@@ -420,14 +421,14 @@ pub(crate) fn ips_of(port: &PortRow) -> Vec<IpAddr> {
 
 /// Namespace and name of the Service that has a load balancer.
 pub(crate) fn service_of(row: &LoadBalancer) -> Option<(&str, &str)> {
-    let id = |key| row.external_ids.get(key).map(String::as_str);
+    let id = |key| row.external_ids.get(key);
     id(keys::NAMESPACE).zip(id(keys::SERVICE))
 }
 
 /// `shop/db`, or the name of the row.
 pub(crate) fn balancer_name(row: &LoadBalancer) -> String {
     service_of(row).map_or_else(
-        || row.name.clone(),
+        || row.name.to_string(),
         |(namespace, name)| format!("{namespace}/{name}"),
     )
 }

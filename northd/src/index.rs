@@ -320,7 +320,10 @@ impl Index {
 
     /// Adds the load balancers from before a restart. Their Services keep the addresses and node
     /// ports that they were assigned.
-    pub(crate) fn restore_services(&mut self, rows: Vec<&weft_schema::nb::LoadBalancer>) {
+    pub(crate) fn restore_services(
+        &mut self,
+        rows: Vec<&weft_schema::internal::held::LoadBalancer>,
+    ) {
         rows.into_iter().for_each(|row| self.services.restore(row));
     }
 

@@ -157,7 +157,7 @@ impl Northbound {
     }
 
     /// The load balancers that northd wrote.
-    pub(crate) fn balancers(&self) -> Vec<&weft_schema::nb::LoadBalancer> {
+    pub(crate) fn balancers(&self) -> Vec<&weft_schema::internal::held::LoadBalancer> {
         self.own_rows(|row| match row {
             Row::LoadBalancer(balancer) => Some(&**balancer),
             _ => None,
@@ -333,8 +333,8 @@ impl Northbound {
                 row.name.clone_from(&desired.name);
                 row.vips.clone_from(&desired.vips);
                 row.protocol.clone_from(&desired.protocol);
-                merge(&mut row.options, &desired.options);
-                merge(&mut row.external_ids, &desired.external_ids);
+                row.options = merged(&actual.options, &desired.options);
+                row.external_ids = merged(&actual.external_ids, &desired.external_ids);
                 row.into()
             }
             (Row::LoadBalancerGroup(desired), Some(Row::LoadBalancerGroup(actual))) => {

@@ -12,8 +12,8 @@ use weft_inspect::internal::connections::Transport;
 use weft_northd::index::Config;
 use weft_northd::internal::Row;
 use weft_schema::internal::SOURCE_RANGES;
+use weft_schema::internal::held::LoadBalancer;
 use weft_schema::keys;
-use weft_schema::nb::LoadBalancer;
 use weft_schema::service::NODE_PORTS;
 
 use crate::cluster::Cluster;
@@ -66,7 +66,7 @@ pub(crate) fn fronts(worlds: [&[Row]; 2], cluster: &Cluster) -> Vec<Front> {
             let Some(service) = service_of(row).filter(|_| !row.name.ends_with("@health")) else {
                 continue;
             };
-            for (socket, endpoints) in &row.vips {
+            for (socket, endpoints) in row.vips.iter() {
                 let Ok(socket) = socket.parse::<SocketAddr>() else {
                     continue;
                 };
@@ -91,7 +91,8 @@ pub(crate) fn fronts(worlds: [&[Row]; 2], cluster: &Cluster) -> Vec<Front> {
                         .split(',')
                         .filter_map(|it| it.parse().ok())
                         .collect(),
-                    options: [SOURCE_RANGES, "skip_snat"].map(|it| row.options.get(it).cloned()),
+                    options: [SOURCE_RANGES, "skip_snat"]
+                        .map(|it| row.options.get(it).map(str::to_owned)),
                 });
             }
         }

@@ -1,4 +1,4 @@
-//! Rows as weft holds them, for the tables that have a row for each pod or policy.
+//! Rows as weft holds them, for the tables that have a row for each pod, Service or policy.
 //!
 //! A *held* row shares its texts with the database, and so takes a fraction of the memory of the
 //! public type, which is a view of it. One [`held_table!`] lists the columns of both.

@@ -23,7 +23,7 @@ mod forwarding_group;
 mod gateway_chassis;
 mod ha_chassis;
 mod ha_chassis_group;
-mod load_balancer;
+pub(crate) mod load_balancer;
 mod load_balancer_group;
 mod load_balancer_health_check;
 mod logical_router;

@@ -112,6 +112,16 @@ impl TextMap {
         pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()))
     }
 
+    /// Returns the keys in order.
+    pub fn keys(&self) -> impl Iterator<Item = &str> + Clone {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// Returns the values in the order of their keys.
+    pub fn values(&self) -> impl Iterator<Item = &str> + Clone {
+        self.iter().map(|(_, value)| value)
+    }
+
     /// Sets the value of a key. Copies the list of pairs.
     pub fn insert(&mut self, key: &str, value: impl Into<Arc<str>>) {
         self.0.insert(word(key), Atom::String(value.into()));

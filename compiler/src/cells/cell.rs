@@ -124,7 +124,7 @@ macro_rules! table {
     /// A static route.
     input RouteRow(route: Uuid) -> Arc<nb::LogicalRouterStaticRoute>;
     /// A load balancer.
-    input BalancerRow(balancer: Uuid) -> Arc<nb::LoadBalancer>;
+    input BalancerRow(balancer: Uuid) -> Arc<held::LoadBalancer>;
     /// A group of load balancers.
     input BalancerGroupRow(group: Uuid) -> Arc<nb::LoadBalancerGroup>;
     /// A health check of a load balancer.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use weft_schema::internal::PortRow;
-use weft_schema::nb::LoadBalancer;
+use weft_schema::internal::held::LoadBalancer;
 use weft_schema::{keys, service};
 
 use super::{Directory, addresses_of, balancer_name, name_of, service_of};
@@ -141,7 +141,7 @@ impl Directory {
         name.qualified(&SERVICE).iter().find_map(|wanted| {
             let rows = self.balancers.values().map(AsRef::as_ref);
             let is_it = |row: &&LoadBalancer| {
-                row.name == name.text || service_of(row) == wanted.split_once('/')
+                *row.name == *name.text || service_of(row) == wanted.split_once('/')
             };
             let mut rows: Vec<&LoadBalancer> = rows.filter(is_it).collect();
             rows.sort_by_key(|row| &row.name);

@@ -17,9 +17,10 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_compiler::{Diagnostic, NodeName};
 use weft_schema::internal::PortRow;
+use weft_schema::internal::held::LoadBalancer;
 use weft_schema::internal::is_gateway;
 use weft_schema::keys;
-use weft_schema::nb::{LoadBalancer, LogicalRouter, LogicalRouterPort, LogicalRouterStaticRoute};
+use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalRouterStaticRoute};
 
 use super::Directory;
 use super::gateways::networks_of;
@@ -207,7 +208,7 @@ impl Directory {
             }
         }
         for row in self.balancers_of(router) {
-            for (address, endpoints) in &row.vips {
+            for (address, endpoints) in row.vips.iter() {
                 let fronts = if endpoints.is_empty() {
                     &mut all.unserved
                 } else {
@@ -241,7 +242,7 @@ fn address_in(text: &str) -> Option<IpAddr> {
 mod tests {
     use weft_compiler::internal::Update;
     use weft_schema::internal::RowUpdate;
-    use weft_schema::nb::{Change, LoadBalancerGroup, Nat};
+    use weft_schema::nb::{Change, LoadBalancer, LoadBalancerGroup, Nat};
 
     use super::*;
     use crate::gateways::findings;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
+use weft_schema::internal::held::LoadBalancer;
 use weft_schema::internal::{Protocol, RowUpdate};
-use weft_schema::nb::LoadBalancer;
-use weft_schema::{keys, service};
+use weft_schema::service;
 
 use crate::connections::Transport;
 use crate::directory::{balancer_name, socket_of};
@@ -29,12 +29,12 @@ impl Services {
             return;
         };
         if let Some(old) = self.rows.remove(uuid) {
-            for address in old.vips.keys().filter_map(|it| socket_of(it)) {
+            for address in old.vips.keys().filter_map(socket_of) {
                 self.addresses.remove(&(address, *uuid));
             }
         }
         if let Some(new) = new {
-            let addresses = new.vips.keys().filter_map(|it| socket_of(it));
+            let addresses = new.vips.keys().filter_map(socket_of);
             self.addresses.extend(addresses.map(|it| (it, *uuid)));
             self.rows.insert(*uuid, Arc::clone(new));
         }
@@ -67,9 +67,7 @@ impl Services {
             found.extend(rows(None));
         }
         let name = balancer_name(found.first()?);
-        let is_local = found
-            .iter()
-            .any(|it| keys::is_true(&it.options, service::LOCAL));
+        let is_local = found.iter().any(|it| it.options.is_true(service::LOCAL));
         let is_unique = found.iter().all(|it| balancer_name(it) == name);
         is_unique.then(|| match address.port() {
             0 => (name, is_local),

@@ -32,7 +32,7 @@ pub(super) fn of(
             Event::Matched { flow, .. } => {
                 let owner = flow.owner?.uuid;
                 let balancer = directory.balancers.get(&owner);
-                keeps_client |= balancer.is_some_and(|it| keys::is_true(&it.options, "skip_snat"));
+                keeps_client |= balancer.is_some_and(|it| it.options.is_true("skip_snat"));
                 return directory.acls.get(&owner).filter(|it| it.action == "drop");
             }
             _ => {}

@@ -10,7 +10,7 @@ use weft_compiler::logical_flow::DatapathRef;
 use weft_expr::{Mac, Packet, PortSymbol, Sets, Symbol, normalize, parse_match};
 use weft_schema::internal::HOST_ROUTES;
 use weft_schema::internal::PortRow;
-use weft_schema::nb::LoadBalancer;
+use weft_schema::internal::held::LoadBalancer;
 use weft_schema::{keys, service};
 
 use super::Unsent;
@@ -89,7 +89,7 @@ fn virtual_addresses<'a>(
 ) -> Vec<Target<'a>> {
     let (node4, node6) = service::NODE_PORTS;
     let protocol = row.protocol.as_deref().unwrap_or("tcp");
-    let vips = row.vips.keys().filter_map(|vip| socket_of(vip));
+    let vips = row.vips.keys().filter_map(socket_of);
     let vips = vips.filter(|(address, _)| *address != node4 && *address != node6);
     vips.map(|(address, port)| match port {
         Some(port) => (address, protocol, port),

@@ -76,7 +76,7 @@ pub(super) fn arrival<'a>(
 /// Returns whether a `NAT` row or a load balancer of a router has an outside address.
 fn translates(directory: &Directory, router: &LogicalRouter, address: IpAddr) -> bool {
     let balancers = directory.balancers_of(router);
-    let outside = directory.nats_of(router).map(|it| &it.external_ip);
+    let outside = directory.nats_of(router).map(|it| &*it.external_ip);
     let mut outside = outside.chain(balancers.flat_map(|it| it.vips.keys()));
     outside.any(|text| socket_of(text).is_some_and(|it| it.0 == address))
 }

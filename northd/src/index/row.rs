@@ -146,6 +146,12 @@ impl From<LogicalSwitchPort> for Row {
     }
 }
 
+impl From<LoadBalancer> for Row {
+    fn from(row: LoadBalancer) -> Self {
+        held::LoadBalancer::of(&row).into()
+    }
+}
+
 impl Row {
     /// The operation that deletes the row. `None` if the database deletes it when its switch,
     /// router or group no longer refers to it.
@@ -186,12 +192,12 @@ impl Row {
             Self::LogicalSwitchPort(row) => return row.external_ids.get(key),
             Self::PortGroup(row) => return row.external_ids.get(key),
             Self::Acl(row) => return row.external_ids.get(key),
+            Self::LoadBalancer(row) => return row.external_ids.get(key),
             Self::LoadBalancerGroup(_) => return None,
             Self::LogicalSwitch(row) => &row.external_ids,
             Self::LogicalRouter(row) => &row.external_ids,
             Self::LogicalRouterPort(row) => &row.external_ids,
             Self::LogicalRouterStaticRoute(row) => &row.external_ids,
-            Self::LoadBalancer(row) => &row.external_ids,
             Self::HaChassisGroup(row) => &row.external_ids,
             Self::HaChassis(row) => &row.external_ids,
             Self::LogicalRouterPolicy(row) => &row.external_ids,

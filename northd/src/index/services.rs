@@ -52,7 +52,7 @@ use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 use weft_schema::internal::SmallSet;
-use weft_schema::{keys, nb::LoadBalancer};
+use weft_schema::{internal::held::LoadBalancer, keys};
 
 use self::announce::Announcements;
 use self::assign::{Assigned, FormerVips};

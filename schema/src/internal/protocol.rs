@@ -26,7 +26,7 @@ impl Protocol {
 
     /// Returns the protocol of a load balancer. As in OVN, a missing one is TCP.
     #[must_use]
-    pub fn of(row: &crate::nb::LoadBalancer) -> Self {
+    pub fn of(row: &super::held::LoadBalancer) -> Self {
         match row.protocol.as_deref() {
             Some("udp") => Self::Udp,
             Some("sctp") => Self::Sctp,

@@ -16,6 +16,7 @@ use crate::{ColumnError, Table, shared, table::Fields as _};
 /// The type in which weft holds the rows of each table, under the name of the public type.
 pub mod held {
     pub use crate::nb::acl::AclRow as Acl;
+    pub use crate::nb::load_balancer::BalancerRow as LoadBalancer;
     pub use crate::nb::logical_switch_port::PortRow as LogicalSwitchPort;
     pub use crate::nb::port_group::GroupRow as PortGroup;
     pub use crate::nb::*;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::table::table;
+use crate::held::held_table;
 
-table! {
+held_table! {
     /// Virtual addresses and the endpoints behind them.
-    "OVN_Northbound", "Load_Balancer" as LoadBalancer: root();
+    "OVN_Northbound", "Load_Balancer" as LoadBalancer, BalancerRow: root();
 
     /// Name, for users only.
     name: String;

@@ -21,9 +21,9 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Backend, HashField};
-use weft_schema::internal::{SERVICE_NETWORKS, SOURCE_RANGES};
+use weft_schema::internal::{SERVICE_NETWORKS, SOURCE_RANGES, Viewed, held};
+use weft_schema::keys;
 use weft_schema::service::Placement;
-use weft_schema::{keys, nb};
 
 use crate::cells::cell::{self, Contribution, Holder, Reader};
 use crate::diagnostic::Diagnostic;
@@ -90,9 +90,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
             Holder::Router(router) => routers.push(router),
         }
     }
-    let (placement, bad) = Placement::of(&row.options);
+    let (placement, bad) = Placement::of(&Viewed::view(&row.options));
     for key in bad {
-        let value = row.options.get(&key).map_or("", String::as_str);
+        let value = row.options.get(&key).unwrap_or_default();
         let message = format!(
             "{key}={value:?} is ignored; write addresses (for weft-insiders, networks) separated by spaces"
         );
@@ -102,9 +102,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
     for problem in std::mem::take(&mut checks.problems) {
         reader.diagnose(diagnostic(&row, "health_check", problem));
     }
-    let is_set = |option| keys::is_true(&row.options, option);
+    let is_set = |option| row.options.is_true(option);
     let parsed = Balancer {
-        name: Arc::from(row.name.as_str()),
+        name: row.name.shared(),
         sets,
         routers,
         addresses: addresses(reader, &row, &checks),
@@ -160,7 +160,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
 
 /// A diagnostic about a load balancer.
 pub(crate) fn diagnostic(
-    row: &nb::LoadBalancer,
+    row: &held::LoadBalancer,
     column: &'static str,
     message: String,
 ) -> Diagnostic {
@@ -169,12 +169,12 @@ pub(crate) fn diagnostic(
 
 fn addresses(
     reader: &mut Reader<'_>,
-    row: &nb::LoadBalancer,
+    row: &held::LoadBalancer,
     checks: &CheckRows,
 ) -> Vec<VirtualAddress> {
     let protocol = Protocol::of(row);
     let mut all: BTreeMap<Vip, Arc<[Backend]>> = BTreeMap::new();
-    for (key, value) in &row.vips {
+    for (key, value) in row.vips.iter() {
         let vip = match read_vip(key, protocol) {
             Ok(vip) => vip,
             Err(problem) => {
@@ -286,7 +286,7 @@ fn fitting(endpoint: Backend, vip: Vip) -> Result<Backend, String> {
     }
 }
 
-fn hairpin(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Vec<IpAddr> {
+fn hairpin(reader: &mut Reader<'_>, row: &held::LoadBalancer) -> Vec<IpAddr> {
     let Some(text) = row.options.get("hairpin_snat_ip") else {
         return Vec::new();
     };
@@ -312,8 +312,8 @@ fn hairpin(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Vec<IpAddr> {
     all
 }
 
-fn networks(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Vec<IpNet> {
-    let text = row.options.get(SERVICE_NETWORKS).map_or("", String::as_str);
+fn networks(reader: &mut Reader<'_>, row: &held::LoadBalancer) -> Vec<IpNet> {
+    let text = row.options.get(SERVICE_NETWORKS).unwrap_or_default();
     let parse = |word: &str| word.parse().map(|network: IpNet| network.trunc());
     let networks: Result<_, _> = text.split_whitespace().map(parse).collect();
     networks.unwrap_or_else(|_| {
@@ -325,7 +325,7 @@ fn networks(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Vec<IpNet> {
 }
 
 /// Parses the networks of admitted clients. An invalid one is left out, so it admits no client.
-fn sources(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Option<Vec<IpNet>> {
+fn sources(reader: &mut Reader<'_>, row: &held::LoadBalancer) -> Option<Vec<IpNet>> {
     let mut networks = Vec::new();
     for word in row.options.get(SOURCE_RANGES)?.split_whitespace() {
         match word.parse() {
@@ -341,7 +341,7 @@ fn sources(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Option<Vec<IpNet>
     Some(IpNet::aggregate(&networks))
 }
 
-fn affinity(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Option<NonZeroU16> {
+fn affinity(reader: &mut Reader<'_>, row: &held::LoadBalancer) -> Option<NonZeroU16> {
     let text = row.options.get("affinity_timeout")?;
     let seconds = text.parse::<u16>();
     if seconds.is_err() {
@@ -354,8 +354,8 @@ fn affinity(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Option<NonZeroU1
     seconds.ok().and_then(NonZeroU16::new)
 }
 
-fn responder(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Responder {
-    match row.options.get("neighbor_responder").map(String::as_str) {
+fn responder(reader: &mut Reader<'_>, row: &held::LoadBalancer) -> Responder {
+    match row.options.get("neighbor_responder") {
         None | Some("reachable") => Responder::Reachable,
         Some("all") => Responder::All,
         Some("none") => Responder::None,
@@ -369,13 +369,13 @@ fn responder(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Responder {
     }
 }
 
-fn fields(row: &nb::LoadBalancer) -> Vec<HashField> {
+fn fields(row: &held::LoadBalancer) -> Vec<HashField> {
     let (source, destination) = match Protocol::of(row) {
         Protocol::Tcp => (HashField::TcpSrc, HashField::TcpDst),
         Protocol::Udp => (HashField::UdpSrc, HashField::UdpDst),
         Protocol::Sctp => (HashField::SctpSrc, HashField::SctpDst),
     };
-    let field = |name: &String| match name.as_str() {
+    let field = |name| match name {
         "eth_src" => Some(HashField::EthSrc),
         "eth_dst" => Some(HashField::EthDst),
         "ip_src" | "ipv6_src" => Some(HashField::IpSrc),

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use weft_expr::Backend;
 use weft_schema::health_check::{self, CheckedEndpoint, Pace};
+use weft_schema::internal::held;
 use weft_schema::nb;
 
 use crate::cells::cell::{self, Reader};
@@ -26,14 +27,14 @@ pub(crate) struct CheckRows {
 
 impl CheckRows {
     /// Reads the rows that a load balancer lists.
-    pub(crate) fn read(reader: &mut Reader<'_>, balancer: &nb::LoadBalancer) -> CheckRows {
+    pub(crate) fn read(reader: &mut Reader<'_>, balancer: &held::LoadBalancer) -> CheckRows {
         let mut all = CheckRows::default();
         for uuid in &balancer.health_check {
             let row = reader.read(cell::HealthCheckRow(*uuid));
             let Some(row) = row.cloned() else {
                 continue;
             };
-            let (endpoints, problems) = health_check::checked_endpoints(balancer, &row);
+            let (endpoints, problems) = health_check::checked_endpoints(&balancer.view(), &row);
             all.problems.extend(problems);
             let pace = Pace::of(&row);
             let endpoints = endpoints.into_iter().map(|endpoint| (endpoint, pace));

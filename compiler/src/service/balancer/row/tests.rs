@@ -1,5 +1,7 @@
 //! Parsing of rows, and the switches that share a set.
 
+use weft_schema::nb;
+
 use super::*;
 use crate::service::balancer::model::{BalancerGroups, Protocol, set_of_row};
 

@@ -1,6 +1,14 @@
 //! A Service keeps what it was assigned when it gains a family, and across a restart.
 
+use weft_schema::internal::held;
+
 use super::*;
+
+/// Restores the load balancers of the index from before a restart.
+fn restore(new: &mut Index, old: &Index) {
+    let rows = Vec::from_iter(balancers(old).values().map(held::LoadBalancer::of));
+    new.restore_services(rows.iter().collect());
+}
 
 #[test]
 fn a_service_with_a_status_gets_a_second_family_when_its_pool_has_one() {
@@ -48,7 +56,7 @@ fn from_files_addresses_and_node_ports_outlive_a_restart_a_larger_pool_and_a_new
         apply_pods(&mut old);
     }
     let mut new = start("203.0.113.0/27,2001:db8::/120");
-    new.restore_services(balancers(&old).values().collect());
+    restore(&mut new, &old);
     (0..=6).for_each(|number| new.apply(web(number, "RequireDualStack")));
     apply_pods(&mut new);
     let (before, after) = (vips(&old), vips(&new));
@@ -71,7 +79,7 @@ fn a_port_that_is_added_during_a_restart_takes_no_node_port_of_another() {
         json!({"type": "NodePort", "ports": [second]}),
     ));
     apply_pods(&mut old);
-    new.restore_services(balancers(&old).values().collect());
+    restore(&mut new, &old);
     new.apply(simple(
         "web",
         json!({"type": "NodePort", "ports": [first, second]}),
@@ -103,7 +111,7 @@ fn a_pool_or_service_that_is_unreadable_at_a_restart_gets_its_addresses_back() {
     assert_eq!(format!("{:?}", vips(&old)).matches("203.0.113.").count(), 6);
     for files in [[&lan, &services], [&services, &lan]] {
         let mut new = start();
-        new.restore_services(balancers(&old).values().collect());
+        restore(&mut new, &old);
         for file in files {
             file.iter().for_each(|it| new.apply_resource(it.clone()));
             new.translate();
