@@ -42,6 +42,7 @@ mod cells;
 mod column;
 mod edges;
 mod index;
+mod pool;
 mod reader;
 
 use std::collections::BTreeMap;
@@ -53,7 +54,7 @@ use weft_schema::internal::SmallMap;
 
 use absent::Absent;
 use cells::{Cells, State};
-use edges::Edges;
+use edges::{Edges, Payloads};
 use index::{Index, KeyHash};
 
 pub(crate) use column::{Column, Typed};
@@ -70,9 +71,9 @@ pub(crate) trait Program: Debug + Sized + 'static {
     /// large is behind an `Arc`.
     type Value: Clone + PartialEq + Debug;
     /// Member of a relation.
-    type Member: Clone + Ord + Debug + 'static;
+    type Member: Clone + Ord + Hash + Debug + 'static;
     /// A cell's contribution to the program's own state, see [`Program::contribute`].
-    type Contribution: Clone + Ord + Debug;
+    type Contribution: Clone + Ord + Hash + Debug;
     /// Report of a problem.
     type Diagnostic: Clone + Ord + Debug;
 
@@ -151,7 +152,7 @@ pub(crate) enum Emission<Key, Member, Contribution> {
 pub(crate) type EmissionOf<P> =
     Emission<<P as Program>::Key, <P as Program>::Member, <P as Program>::Contribution>;
 
-/// An emission as its cell stores it. It names its target by ID, which is much smaller than a key.
+/// An emission that names its target by ID, which is much smaller than a key.
 /// The ID stays valid, because the emission keeps the target from being dropped.
 type Emitted<P> = Emission<CellId, <P as Program>::Member, Box<<P as Program>::Contribution>>;
 
@@ -182,6 +183,7 @@ pub(crate) struct Engine<P: Program> {
     cells: Cells<P>,
     index: Index,
     absent: Absent,
+    payloads: Payloads<P>,
     /// By level: the cells that may have to change.
     queues: Vec<Vec<CellId>>,
     /// The cells that the running computations have read. One that another has started lists its
@@ -212,6 +214,7 @@ impl<P: Program> Engine<P> {
             reading: Vec::new(),
             index: Index::default(),
             absent: Absent::default(),
+            payloads: Payloads::new(),
             queues: vec![Vec::new(); P::LEVELS],
             lowest: 0,
             touched_members: FxHashMap::default(),
@@ -321,7 +324,7 @@ impl<P: Program> Engine<P> {
         let result = read(&mut reader);
         let (first_read, ..) = reader.finish();
         let reads = self.reading.split_off(first_read);
-        let further = Vec::from_iter(only_in(&reads, self.edges(id).reads()).copied());
+        let further = Vec::from_iter(only_in(&reads, self.cells.reads(id)).copied());
         self.stop_reading(id, &further);
         Some(result)
     }
@@ -384,7 +387,7 @@ impl<P: Program> Engine<P> {
         let (first_read, emitted, mut diagnostics) = reader.finish();
         diagnostics.sort();
         diagnostics.dedup();
-        let before = self.cells.edges(id).map_or(&[][..], Edges::reads);
+        let before = self.cells.reads(id);
         let unread = Vec::from_iter(only_in(before, &self.reading[first_read..]).copied());
         self.replace_diagnostics(id, diagnostics);
         let mut emitted = self.resolve_all(emitted);
@@ -393,8 +396,7 @@ impl<P: Program> Engine<P> {
         emitted.sort();
         emitted.dedup();
         let edges = self.cells.edges_mut(id).expect(IS_COMPUTED);
-        let before = edges.take_emitted();
-        edges.set(&self.reading[first_read..], &emitted);
+        let before = edges.replace(&self.reading[first_read..], &emitted, &mut self.payloads);
         self.reading.truncate(first_read);
         let removed = Vec::from_iter(only_in(&before, &emitted).cloned());
         let added = match before.is_empty() {
@@ -637,10 +639,11 @@ impl<P: Program> Engine<P> {
         }
         self.replace_diagnostics(id, Vec::new());
         self.stop_reading(id, edges.reads());
-        self.emit_all(Vec::new(), edges.take_emitted());
+        let emitted = edges.replace(&[], &[], &mut self.payloads);
+        self.emit_all(Vec::new(), emitted);
     }
 
-    fn edges(&mut self, id: CellId) -> &mut Edges<P> {
+    fn edges(&mut self, id: CellId) -> &mut Edges {
         self.cells.edges_mut(id).expect(IS_COMPUTED)
     }
 }

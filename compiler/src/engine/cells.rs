@@ -34,7 +34,7 @@ struct Block<P: Program> {
     /// Empty unless the cells are relations.
     members: Vec<SmallMap<P::Member, Tally>>,
     /// Empty unless the cells are computed.
-    edges: Vec<Edges<P>>,
+    edges: Vec<Edges>,
 }
 
 /// Whether a cell exists, and whether a run has to visit it.
@@ -175,14 +175,14 @@ impl<P: Program> Cells<P> {
         block.members.get_mut(at)
     }
 
-    /// `None` unless the cell is computed.
-    pub(super) fn edges(&self, id: CellId) -> Option<&Edges<P>> {
+    /// Returns the cells that a cell has read, sorted. Only a computed cell has any.
+    pub(super) fn reads(&self, id: CellId) -> &[CellId] {
         let (block, at) = self.place(id);
-        block.edges.get(at)
+        block.edges.get(at).map_or(&[], Edges::reads)
     }
 
     /// `None` unless the cell is computed.
-    pub(super) fn edges_mut(&mut self, id: CellId) -> Option<&mut Edges<P>> {
+    pub(super) fn edges_mut(&mut self, id: CellId) -> Option<&mut Edges> {
         let (block, at) = self.place_mut(id);
         block.edges.get_mut(at)
     }

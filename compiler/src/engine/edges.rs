@@ -1,61 +1,84 @@
 //! The dependencies and effects of a computed cell, as of its last computation.
 //!
-//! Must not: take more than two allocations, or more than 4 bytes for a read or a demand. A pod
-//! has about a hundred of these.
+//! ```text
+//!   read… │ (target, payload)…
+//! ```
+//!
+//! Each emission is a pair of numbers. Its *payload* is the number of its member or contribution in
+//! a [`Pool`], because most cells of a port emit the same few: the port itself, and its node.
+//!
+//! Must not: take more than one allocation. A pod has about a hundred reads and emissions.
 
-use super::{CellId, Emitted, Program};
+use super::pool::Pool;
+use super::{CellId, Emission, Emitted, Program};
 
 /// See the [module](self).
-pub(super) struct Edges<P: Program> {
-    /// The cells that it has read, and then those that it demands. Both parts are sorted.
-    links: Box<[CellId]>,
+#[derive(Default)]
+pub(super) struct Edges {
+    /// The cells that it has read, and then its emissions. Both parts are sorted.
+    links: Box<[u32]>,
     /// Length of the first part.
     reads: u32,
     /// Number of demands for this cell.
     pub(super) demand: u32,
-    /// Its members and contributions, sorted.
-    others: Box<[Emitted<P>]>,
 }
 
-impl<P: Program> Edges<P> {
+/// The members and contributions that computed cells emit.
+#[derive(Debug)]
+pub(super) struct Payloads<P: Program> {
+    members: Pool<P::Member>,
+    contributions: Pool<P::Contribution>,
+}
+
+impl Edges {
     /// Returns the cells that it has read, sorted.
     pub(super) fn reads(&self) -> &[CellId] {
         &self.links[..self.reads as usize]
     }
 
-    /// Removes and returns all emissions, sorted.
-    pub(super) fn take_emitted(&mut self) -> Vec<Emitted<P>> {
-        let mut all = std::mem::take(&mut self.others).into_vec();
-        let at = all.partition_point(|it| matches!(it, Emitted::<P>::Member(..)));
-        let demands = self.links[self.reads as usize..].iter().copied();
-        all.splice(at..at, demands.map(Emitted::<P>::Demand));
-        all
-    }
-
-    /// Replaces the reads and the emissions. Both are sorted.
-    pub(super) fn set(&mut self, reads: &[CellId], emitted: &[Emitted<P>]) {
-        let demanded = |it: &Emitted<P>| match it {
-            Emitted::<P>::Demand(id) => Some(*id),
-            _ => None,
-        };
-        let demands = emitted.iter().filter_map(demanded).count();
-        let mut links = Vec::with_capacity(reads.len() + demands);
+    /// Replaces the reads and the emissions, and returns the emissions before. All are sorted.
+    pub(super) fn replace<P: Program>(
+        &mut self,
+        reads: &[CellId],
+        emitted: &[Emitted<P>],
+        payloads: &mut Payloads<P>,
+    ) -> Vec<Emitted<P>> {
+        let mut links = Vec::with_capacity(reads.len() + 2 * emitted.len());
         links.extend_from_slice(reads);
-        links.extend(emitted.iter().filter_map(demanded));
-        let mut others = Vec::with_capacity(emitted.len() - demands);
-        others.extend(emitted.iter().filter(|it| demanded(it).is_none()).cloned());
+        links.extend(emitted.iter().flat_map(|it| payloads.add(it)));
+        let (before, _) = self.links[self.reads as usize..].as_chunks();
+        let before = before.iter().map(|it| payloads.release(*it)).collect();
         self.reads = u32::try_from(reads.len()).expect("each read has a number");
-        (self.links, self.others) = (links.into(), others.into());
+        self.links = links.into();
+        before
     }
 }
 
-impl<P: Program> Default for Edges<P> {
-    fn default() -> Self {
-        Edges {
-            links: Box::default(),
-            reads: 0,
-            demand: 0,
-            others: Box::default(),
+impl<P: Program> Payloads<P> {
+    pub(super) fn new() -> Payloads<P> {
+        Payloads {
+            members: Pool::default(),
+            contributions: Pool::default(),
+        }
+    }
+
+    fn add(&mut self, emitted: &Emitted<P>) -> [u32; 2] {
+        match emitted {
+            Emission::Member(target, member) => [*target, self.members.add(member)],
+            Emission::Demand(target) => [*target, NONE],
+            Emission::Contribution(it) => [NONE, self.contributions.add(it)],
+        }
+    }
+
+    /// Reverts [`Payloads::add`].
+    fn release(&mut self, pair: [u32; 2]) -> Emitted<P> {
+        match pair {
+            [NONE, it] => Emission::Contribution(Box::new(self.contributions.release(it))),
+            [target, NONE] => Emission::Demand(target),
+            [target, member] => Emission::Member(target, self.members.release(member)),
         }
     }
 }
+
+/// The target of a contribution, and the payload of a demand.
+const NONE: u32 = u32::MAX;

@@ -8,7 +8,6 @@
 
 use weft_schema::internal::SmallMap;
 
-use super::edges::Edges;
 use super::index::KeyHash;
 use super::{CellId, Emission, EmissionOf, Engine, Program, Tally, Typed, Upkeep};
 
@@ -51,6 +50,11 @@ impl<'a, P: Program> Reader<'a, P> {
         let repeated = reading.extract_if(self.first_read.., |it| last.replace(*it) == Some(*it));
         repeated.for_each(drop);
         (self.first_read, self.emitted, self.diagnostics)
+    }
+
+    /// The number of the cell that is computed.
+    pub(crate) fn id(&self) -> CellId {
+        self.id
     }
 
     /// The program. A computation may depend on those parts of its state that never change.
@@ -112,8 +116,7 @@ impl<'a, P: Program> Reader<'a, P> {
         reading.push(id);
         // Recorded at once, so that the cell is not dropped while it is in use. Its list of readers
         // may be long, so this cell's own lists decide whether it is in there.
-        let before = cells.edges(self.id).map_or(&[][..], Edges::reads);
-        if before.binary_search(&id).is_err() {
+        if cells.reads(self.id).binary_search(&id).is_err() {
             let readers = cells.readers_mut(id);
             if recent <= self.first_read || !readers.contains(self.id) {
                 readers.add(self.id);

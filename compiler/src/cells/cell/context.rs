@@ -100,7 +100,7 @@ pub struct Assignments {
 }
 
 /// A contribution of a cell to the [`Context`].
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Contribution {
     /// A datapath needs a key.
     Datapath(Uuid),

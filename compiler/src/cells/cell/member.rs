@@ -23,7 +23,7 @@ pub(crate) trait Entry: Clone + Into<Member> + 'static {
 }
 
 /// A network, and the router port that it is connected to.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) struct ConnectedNetwork {
     /// In `cell::ConnectedOf`, with the port's own address. In `cell::Subnets`, without it.
     pub(crate) network: IpNet,
@@ -31,12 +31,12 @@ pub(crate) struct ConnectedNetwork {
 }
 
 /// Two datapaths that are joined by a router port.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) struct Joined(pub(crate) Uuid, pub(crate) Uuid);
 
 /// A port that claims something which only one port can have. Router ports take precedence over
 /// switch ports.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Claim {
     RouterPort(Uuid),
     SwitchPort(Uuid),
@@ -61,7 +61,7 @@ pub(crate) enum Holder {
 
 /// Why a switch can be in no *plain domain*: connected switches and routers in which the
 /// destination address alone determines a packet's node.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Obstacle {
     /// A port may have hosts with addresses that it does not list.
     UnknownAddresses,
@@ -82,7 +82,7 @@ macro_rules! stored {
 macro_rules! members {
     ($($name:ident($type:ty) $(in $box:ident)?,)+) => {
         /// A member of a relation.
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub(crate) enum Member {
             $($name(stored!($type $(, $box)?)),)+
         }

@@ -91,7 +91,7 @@ pub(crate) struct Domain {
 }
 
 /// The way in which flows recognize the members of a set.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Recognition {
     Address,
     /// By one flow for all members with the same identity where that is safe, and by address

@@ -46,7 +46,7 @@ pub(crate) struct Identified {
 }
 
 /// The match by which a receiver recognizes one or more members of an address set.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) struct Sender {
     /// The source is in this network.
     pub(crate) source: IpNet,
