@@ -140,8 +140,9 @@ impl Compiler {
     }
 
     /// Returns the unit that produced the flow which a node has under this key.
-    pub(crate) fn contributor(&self, node: &NodeName, key: &EncodedKey) -> Option<&Unit> {
-        self.nodes.contributor(node, key)
+    pub(crate) fn contributor(&self, node: &NodeName, key: &EncodedKey) -> Option<Unit> {
+        let flow = self.nodes.get(node)?.contribution(key)?;
+        Some(self.engine.origin_of(flow))
     }
 
     pub(crate) fn engine_mut(&mut self) -> &mut Engine {

@@ -64,7 +64,7 @@ use crate::guest::dhcp::model as dhcp;
 use crate::guest::dns::model as dns;
 use crate::network::model;
 use crate::network::node::{self, NodeName, Ofport};
-use crate::output::compilation::unit;
+use crate::output::compilation::{CompiledFlow, unit};
 use crate::output::logical_flow::NodeSet;
 use crate::policy::acl::model::{self as acl, PortSet};
 use crate::policy::identity::model as identity;
@@ -716,6 +716,12 @@ impl Engine {
     /// The values of all cells of one row of the table, as of the last run, in no particular order.
     pub(crate) fn every<C: Holding>(&self) -> impl Iterator<Item = &C::Value> {
         self.values::<C>().map(|(_, value)| value)
+    }
+
+    /// The unit that has compiled a flow. The flows that a node makes itself count as common ones.
+    pub(crate) fn origin_of(&self, flow: &CompiledFlow) -> unit::Unit {
+        let cell = flow.origin().map(|it| self.key(it));
+        (cell.and_then(CompiledUnit::from_key)).map_or(unit::Unit::Common, |it| it.0)
     }
 
     /// Every unit with its flows.

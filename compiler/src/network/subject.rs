@@ -49,7 +49,7 @@ impl Compiler {
     #[must_use]
     pub fn subject_of_flow(&self, node: &NodeName, key: &EncodedKey) -> Option<Subject> {
         let unit = self.contributor(node, key)?;
-        Some(self.subject(unit))
+        Some(self.subject(&unit))
     }
 
     /// Like [`Compiler::subject_of_flow`], but always in constant time. Returns `None` for the
@@ -57,7 +57,7 @@ impl Compiler {
     #[must_use]
     pub fn only_subject_of_flow(&self, node: &NodeName, key: &EncodedKey) -> Option<Subject> {
         let unit = self.contributor(node, key)?;
-        (!matches!(unit, Unit::BalancerSet(_))).then(|| self.subject(unit))
+        (!matches!(unit, Unit::BalancerSet(_))).then(|| self.subject(&unit))
     }
 
     /// Returns the origin of a group. `None` if no unit has a group with this number.

@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use once_cell::race::OnceBox;
-use openflow_rs::internal::{PackedFlow, Packer, check_bundled_length};
+use openflow_rs::internal::{PackedFlow, check_bundled_length};
 use openflow_rs::{
     Action, BundleAdd, CtFlush, EncodeError, EncodedKey, Flow, Group, Message, Meter, MeterCommand,
     MeterMod,
 };
 
 use crate::diagnostic::Diagnostic;
+use crate::engine::CellId;
 use crate::network::node::NodeName;
 use crate::pipeline::meter;
 
@@ -59,18 +60,20 @@ impl CompiledFlow {
     /// # Errors
     /// Those of [`Flow::add`].
     pub fn new(flow: Flow) -> Result<CompiledFlow, EncodeError> {
-        Ok(CompiledFlow {
-            packed: PackedFlow::alone(flow)?,
-            message: OnceBox::new(),
-        })
+        Ok(CompiledFlow::of(PackedFlow::alone(flow)?, None))
     }
 
-    /// Like [`CompiledFlow::new`], but shares bytes with similar flows of the packer.
-    fn packed_by(packer: &mut Packer, flow: Flow) -> Result<CompiledFlow, EncodeError> {
-        Ok(CompiledFlow {
-            packed: packer.pack(flow)?,
+    /// Wraps an encoded flow, and notes its [origin](CompiledFlow::origin).
+    pub(crate) fn of(packed: PackedFlow, origin: Option<CellId>) -> CompiledFlow {
+        CompiledFlow {
+            packed: packed.tagged(origin.map_or(0, |it| it + 1)),
             message: OnceBox::new(),
-        })
+        }
+    }
+
+    /// Returns the cell of the unit that has compiled the flow. `None` if no unit has.
+    pub(crate) fn origin(&self) -> Option<CellId> {
+        self.packed.tag().checked_sub(1)
     }
 
     /// Identifies the flow in a switch.

@@ -45,6 +45,8 @@ pub(super) struct Packed {
     template: Arc<Template>,
     /// Hash of the key's bytes. With it, hash tables seldom read the template.
     pub(super) key_hash: u32,
+    /// See [`PackedFlow::tag`].
+    tag: u32,
     /// Zero after the last hole.
     filling: [u8; HOLES_MAX],
 }
@@ -103,8 +105,22 @@ impl PackedFlow {
         PackedFlow(EncodedKey(Packed {
             template,
             key_hash: u32::from_le_bytes([a, b, c, d]),
+            tag: 0,
             filling,
         }))
+    }
+
+    /// Returns the flow with another [tag](PackedFlow::tag).
+    #[must_use]
+    pub fn tagged(mut self, tag: u32) -> PackedFlow {
+        self.0.0.tag = tag;
+        self
+    }
+
+    /// Returns a number that the flow's owner has stored in it, or 0. It is no part of the message.
+    #[must_use]
+    pub fn tag(&self) -> u32 {
+        self.packed().tag
     }
 
     /// Returns the flow's key.
@@ -386,7 +402,7 @@ impl fmt::Debug for PackedFlow {
 }
 
 /// Most holes of a template. A packed flow then takes five words.
-const HOLES_MAX: usize = 28;
+const HOLES_MAX: usize = 24;
 /// Longest message of a template with holes, in bytes.
 const LENGTH_MAX: usize = 768;
 /// Length that most messages do not exceed, in bytes.

@@ -229,7 +229,7 @@ impl Draft {
         let mut finish = Finish {
             owner: self.owner,
             name: self.name,
-            builder: UnitBuilder::new(old.map(|it| &it.parts), expected),
+            builder: UnitBuilder::new(reader.id(), old.map(|it| &it.parts), expected),
             logical: Vec::new(),
             has_remote_flows: false,
             recent: Recent::default(),

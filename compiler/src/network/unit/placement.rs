@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use openflow_rs::internal::PackedFlow;
 use uuid::Uuid;
 use weft_schema::internal::SmallMap;
 
@@ -136,8 +137,8 @@ fn numbered(
         let flow = &mut Arc::make_mut(&mut parts[it.part]).flows[it.position];
         let mut other = flow.flow();
         renumber(&mut other, from, to);
-        if let Ok(other) = CompiledFlow::new(other) {
-            *flow = Arc::new(other);
+        if let Ok(other) = PackedFlow::alone(other) {
+            *flow = Arc::new(CompiledFlow::of(other, flow.origin()));
         }
     }
     parts
@@ -286,7 +287,7 @@ mod tests {
             identity: identities[1],
             number,
         };
-        let (mut builder, mut packer) = (UnitBuilder::new(None, 0), Packer::default());
+        let (mut builder, mut packer) = (UnitBuilder::new(0, None, 0), Packer::default());
         for (flow, is_conjunctive) in [
             (flow(Field::InPort, 1, part(1)), true),
             (flow(Field::InPort, 2, Vec::new()), false),

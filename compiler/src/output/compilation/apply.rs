@@ -15,8 +15,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::change::NodeChange;
 use super::layers::Layers;
-use super::node_state::Contributor;
-use super::unit::{PlacedUnit, Unit};
+use super::unit::{Origins, PlacedUnit, Unit};
 use super::{CompiledFlow, CompiledGroup, NodeState};
 use crate::engine::only_in;
 use crate::network::node::NodeName;
@@ -61,11 +60,12 @@ impl States {
     pub(super) fn take_changes(
         &mut self,
         layers: &Layers,
+        origins: Origins<'_>,
         mut take: impl FnMut(NodeName, NodeChange),
     ) {
         for node in std::mem::take(&mut self.changed) {
             if let Some(state) = self.all.get_mut(&node) {
-                let change = state.take_change(&node, layers);
+                let change = state.take_change(&node, layers, origins);
                 take(node, change);
             }
         }
@@ -82,33 +82,32 @@ struct Share<'a> {
 
 /// Applies a change of a placed unit to the nodes.
 pub(super) fn replace(
-    unit: Unit,
+    unit: &Unit,
     old: Option<&PlacedUnit>,
     new: Option<&PlacedUnit>,
     states: &mut States,
+    origins: Origins<'_>,
 ) {
     match (old.filter(|it| it.parts().next().is_some()), new) {
         (None, None) => {}
         // Most changed units are new.
-        (None, Some(new)) => fill(&unit, new, states),
-        (Some(old), new) => carry_over(&Contributor::own(unit), old, new, states),
+        (None, Some(new)) => fill(unit, new, states, origins),
+        (Some(old), new) => carry_over(unit, old, new, states, origins),
     }
 }
 
 /// Adds a unit's flows and groups to nodes that have none of them yet.
-pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
-    let mut contributor = None;
+pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States, origins: Origins<'_>) {
     for (nodes, entries) in placed.parts() {
         for node in nodes {
             let Some(state) = states.change(node) else {
                 continue;
             };
-            let contributor = contributor.get_or_insert_with(|| Contributor::own(unit.clone()));
             match placed {
-                PlacedUnit::AsCompiled(unit) => state.put_later(contributor, unit),
+                PlacedUnit::AsCompiled(unit) => state.put_later(unit),
                 PlacedUnit::Resolved(_) => {
                     let flows = entries.flows.iter();
-                    flows.for_each(|flow| state.put(contributor, flow));
+                    flows.for_each(|flow| state.put(flow, origins));
                 }
             }
             entries
@@ -116,7 +115,7 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
                 .iter()
                 .for_each(|group| state.put_group(group));
             for it in &entries.directives {
-                state.directives.set(contributor, it.key(), Some(it));
+                state.directives.set(unit, it.key(), Some(it));
             }
         }
     }
@@ -124,10 +123,11 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
 
 /// Applies the differences between two versions of a unit.
 fn carry_over(
-    contributor: &Contributor,
+    unit: &Unit,
     old: &PlacedUnit,
     new: Option<&PlacedUnit>,
     states: &mut States,
+    origins: Origins<'_>,
 ) {
     let moved = new.and_then(|new| moved_nodes(old, new));
     let is_affected = |node: &NodeName| moved.as_ref().is_none_or(|it| it.contains(node));
@@ -150,7 +150,7 @@ fn carry_over(
         let known: FxHashSet<usize> = before.iter().map(address).collect();
         let mut removed: FxHashSet<&EncodedKey> = FxHashSet::default();
         for flow in before.iter().filter(|flow| !kept.contains(&address(flow))) {
-            state.remove(contributor, flow);
+            state.remove(flow, origins);
             removed.insert(flow.key());
         }
         // A unit may contain two equal flows. Removing one of them removes both, so the other is
@@ -159,13 +159,13 @@ fn carry_over(
             !known.contains(&address(flow)) || removed.contains(flow.key())
         };
         for flow in after.iter().filter(is_to_put) {
-            state.put(contributor, flow);
+            state.put(flow, origins);
         }
         if old.directives != new.directives {
             let gone = old.directives.iter().map(|it| (it.key(), None));
             let given = new.directives.iter().map(|it| (it.key(), Some(*it)));
             for (key, directive) in gone.chain(given) {
-                state.directives.set(contributor, key, directive);
+                state.directives.set(unit, key, directive);
             }
         }
         let gone = old

@@ -14,6 +14,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::unit::{ConjunctiveFlow, Entries, Parts};
 use super::{CompiledFlow, CompiledGroup};
+use crate::engine::CellId;
 use crate::network::node::NodeName;
 use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
@@ -21,9 +22,11 @@ use crate::output::lowering::Conjunction;
 
 /// See the [module](self).
 pub(crate) struct UnitBuilder<'a> {
+    /// The cell of the unit.
+    origin: CellId,
     /// The parts of the unit's previous version.
     old: Option<&'a Parts>,
-    /// The flows of both versions, each with the hash of its key.
+    /// The flows of both versions, each with its hash.
     distinct: HashTable<(u64, Arc<CompiledFlow>)>,
     /// Number of flows that the previous version lacks.
     new: usize,
@@ -42,7 +45,7 @@ struct Part {
 
 impl<'a> UnitBuilder<'a> {
     /// `expected` is about the number of flows that will be added.
-    pub(crate) fn new(old: Option<&'a Parts>, expected: usize) -> UnitBuilder<'a> {
+    pub(crate) fn new(origin: CellId, old: Option<&'a Parts>, expected: usize) -> UnitBuilder<'a> {
         let mut distinct = HashTable::with_capacity(expected);
         let entries = old.into_iter().flat_map(Parts::entries);
         for flow in entries.flat_map(|it| &it.flows) {
@@ -52,6 +55,7 @@ impl<'a> UnitBuilder<'a> {
             entry.or_insert_with(|| (hash, Arc::clone(flow)));
         }
         UnitBuilder {
+            origin,
             old,
             distinct,
             new: 0,
@@ -76,7 +80,7 @@ impl<'a> UnitBuilder<'a> {
         scope: &Scope,
         flow: Flow,
     ) -> Result<(), EncodeError> {
-        let flow = CompiledFlow::packed_by(packer, flow)?;
+        let flow = CompiledFlow::of(packer.pack(flow)?, Some(self.origin));
         let hash = hash_of(&flow);
         let entry = self.distinct.entry(hash, |it| *it.1 == flow, |it| it.0);
         let stored = entry.or_insert_with(|| {
@@ -159,8 +163,13 @@ impl Part {
     }
 }
 
+/// Hashes a flow's key, which is cheap. Many parts of conjunctive matches may have the same key, so
+/// their whole message counts.
 fn hash_of(flow: &CompiledFlow) -> u64 {
-    FxBuildHasher.hash_one(flow.key())
+    match flow.is_conjunctive() {
+        true => FxBuildHasher.hash_one(&flow.packed),
+        false => FxBuildHasher.hash_one(flow.key()),
+    }
 }
 
 /// Most flows in the unit of a pod's port.

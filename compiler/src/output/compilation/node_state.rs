@@ -29,7 +29,7 @@ use super::change::{DirectiveChanges, NodeChange, NodeUpdate, Versions};
 use super::generation::Generation;
 use super::layer::{Layer, LayerId, NodeLayers};
 use super::layers::Layers;
-use super::unit::{CompiledUnit, Unit};
+use super::unit::{CompiledUnit, Origins};
 use super::{CompiledFlow, CompiledGroup, CompiledMeter, GroupChange, MeterChange, NodeDelta};
 use crate::network::node::NodeName;
 use crate::output::directive::Directive;
@@ -37,8 +37,7 @@ use crate::pipeline::meter;
 
 use directives::Directives;
 pub(crate) use parts::MAX_PARTS;
-pub(super) use slots::Contributor;
-use slots::{Slot, Slots};
+use slots::{Slot, Slots, Source};
 
 /// The flows and groups that a node should have.
 #[derive(Default, Debug)]
@@ -51,11 +50,11 @@ pub struct NodeState {
     layers: Arc<NodeLayers>,
     /// Flows of layers that were copied into `flows`, because the node cannot use them as they are,
     /// for example if it has an own flow with the same key (`overlay.rs`).
-    borrowed: FxHashMap<EncodedKey, (Contributor, Arc<CompiledFlow>)>,
+    borrowed: FxHashMap<EncodedKey, Arc<CompiledFlow>>,
     /// The node's own flows.
     flows: Slots,
     /// New units with flows that are not in `flows` yet. Empty between compilations.
-    unlisted: Vec<(Contributor, Arc<CompiledUnit>)>,
+    unlisted: Vec<Arc<CompiledUnit>>,
     /// For each divided flow with a key of its own, the key of its slot. As of the last
     /// compilation.
     divided: FxHashMap<EncodedKey, EncodedKey>,
@@ -99,9 +98,11 @@ impl NodeState {
         }
     }
 
-    /// Returns the unit of the node's own effective flow with this key.
-    pub(super) fn contributor(&self, key: &EncodedKey) -> Option<&Unit> {
-        self.slot(key)?.contributor()
+    /// Like [`NodeState::flow`], but returns the flow as its unit has compiled it. For a flow that
+    /// combines several, returns the first.
+    pub(crate) fn contribution(&self, key: &EncodedKey) -> Option<&CompiledFlow> {
+        let shared = || self.flow(key).map(Arc::as_ref);
+        self.slot(key).map(Slot::first).or_else(shared)
     }
 
     /// Number of flows.
@@ -146,39 +147,34 @@ impl NodeState {
         }
     }
 
-    pub(super) fn layers(&self) -> &NodeLayers {
-        &self.layers
-    }
-
     fn own_flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
         self.flows.iter().flat_map(Slot::effective)
     }
 
-    pub(super) fn put(&mut self, contributor: &Contributor, flow: &Arc<CompiledFlow>) {
+    pub(super) fn put(&mut self, flow: &Arc<CompiledFlow>, origins: Origins<'_>) {
         self.touch(flow.key());
-        self.flows.put(contributor, flow);
+        self.flows.put(Source::Own, flow, origins);
     }
 
     /// Adds all flows of a unit before the compilation ends. Units come in no order of nodes, and
     /// adding them node by node causes fewer cache misses.
-    pub(super) fn put_later(&mut self, contributor: &Contributor, unit: &Arc<CompiledUnit>) {
-        self.unlisted.push((contributor.clone(), Arc::clone(unit)));
+    pub(super) fn put_later(&mut self, unit: &Arc<CompiledUnit>) {
+        self.unlisted.push(Arc::clone(unit));
     }
 
-    fn put_unlisted(&mut self) {
+    fn put_unlisted(&mut self, origins: Origins<'_>) {
         let units = std::mem::take(&mut self.unlisted);
-        let entries = units.iter().flat_map(|it| it.1.parts.entries());
-        self.flows.reserve(entries.map(|it| it.flows.len()).sum());
-        for (contributor, unit) in &units {
-            let flows = unit.parts.entries().flat_map(|it| &it.flows);
-            flows.for_each(|flow| self.put(contributor, flow));
+        let entries = || units.iter().flat_map(|it| it.parts.entries());
+        self.flows.reserve(entries().map(|it| it.flows.len()).sum());
+        for flow in entries().flat_map(|it| &it.flows) {
+            self.put(flow, origins);
         }
     }
 
-    pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
-        self.put_unlisted();
+    pub(super) fn remove(&mut self, flow: &CompiledFlow, origins: Origins<'_>) {
+        self.put_unlisted(origins);
         self.touch(flow.key());
-        self.flows.remove(contributor, flow);
+        self.flows.remove(Source::Own, flow, origins);
     }
 
     pub(super) fn put_group(&mut self, group: &Arc<CompiledGroup>) {
@@ -201,11 +197,16 @@ impl NodeState {
     }
 
     /// Returns the changes since the last call.
-    pub(super) fn take_change(&mut self, node: &NodeName, layers: &Layers) -> NodeChange {
+    pub(super) fn take_change(
+        &mut self,
+        node: &NodeName,
+        layers: &Layers,
+        origins: Origins<'_>,
+    ) -> NodeChange {
         let before = Arc::clone(&self.layers);
-        self.put_unlisted();
-        self.update_generation();
-        self.follow(node, layers);
+        self.put_unlisted(origins);
+        self.update_generation(origins);
+        self.follow(node, layers, origins);
         self.all_groups.take();
         let mut meters = self.count_meters(layers);
         let directives = self.take_directives(&mut meters);
@@ -253,22 +254,19 @@ impl NodeState {
     }
 
     /// Replaces the flows of the generation, if ACLs have changed.
-    fn update_generation(&mut self) {
+    fn update_generation(&mut self, origins: Origins<'_>) {
         let mut generation = self.generation;
         for [old, new] in self.touched() {
             generation.replace(old, new);
         }
         let before = std::mem::replace(&mut self.generation, generation);
         if before != generation {
-            let common = Contributor::own(Unit::Common);
-            before
-                .flows()
-                .iter()
-                .for_each(|it| self.remove(&common, it));
-            generation
-                .flows()
-                .iter()
-                .for_each(|it| self.put(&common, it));
+            for flow in before.flows() {
+                self.remove(&flow, origins);
+            }
+            for flow in generation.flows() {
+                self.put(&flow, origins);
+            }
         }
     }
 
@@ -333,7 +331,7 @@ impl NodeState {
     }
 
     /// Returns the slot with a flow of this key.
-    fn slot(&self, key: &EncodedKey) -> Option<&Slot> {
+    fn slot(&self, key: &EncodedKey) -> Option<Slot<'_>> {
         let known = self.flows.get(key);
         known.or_else(|| self.flows.get(self.divided.get(key)?))
     }

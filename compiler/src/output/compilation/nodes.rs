@@ -9,14 +9,13 @@
 
 use std::collections::BTreeSet;
 
-use openflow_rs::EncodedKey;
 use rustc_hash::FxHashSet;
 
-use super::NodeState;
 use super::apply::{self, States};
 use super::change::NodeChange;
 use super::layers::Layers;
-use super::unit::{PlacedUnit, SharedPart, Unit};
+use super::unit::{PlacedUnit, SharedPart};
+use super::{CompiledFlow, NodeState};
 use crate::cells::cell::{self, Engine, Replaced};
 use crate::network::node::NodeName;
 
@@ -41,26 +40,18 @@ impl Nodes {
         self.states.get(node)
     }
 
-    /// Returns the unit of a node's effective flow with this key.
-    pub(crate) fn contributor(&self, node: &NodeName, key: &EncodedKey) -> Option<&Unit> {
-        let state = self.get(node)?;
-        state.contributor(key).or_else(|| {
-            let mut layers = state.layers().flows.iter();
-            let layer = layers.find(|layer| layer.get(key).is_some())?;
-            let (_, offers) = self.layers.flows.of(key).find(|it| it.0 == layer.id)?;
-            Some(&*offers.first()?.unit)
-        })
-    }
-
     /// Applies the last run of the engine. Passes each node that it may have changed to `take`.
     pub(crate) fn update(&mut self, engine: &mut Engine, take: impl FnMut(NodeName, NodeChange)) {
         let taken_over = self.add_and_remove(engine);
-        for Replaced { unit, old, new } in std::mem::take(&mut engine.program_mut().replaced) {
+        let replaced = std::mem::take(&mut engine.program_mut().replaced);
+        let layer_nodes = std::mem::take(&mut engine.program_mut().layer_nodes);
+        let origins = &|flow: &CompiledFlow| engine.origin_of(flow);
+        for Replaced { unit, old, new } in replaced {
             let (old, new) = (old.as_ref(), new.as_ref());
             self.layers.replace(&unit, shared(old), shared(new));
-            apply::replace(unit, old, new, &mut self.states);
+            apply::replace(&unit, old, new, &mut self.states, origins);
         }
-        for (set, nodes) in std::mem::take(&mut engine.program_mut().layer_nodes) {
+        for (set, nodes) in layer_nodes {
             let moves = self.layers.set_nodes(&set, nodes);
             for (nodes, is_member) in [(moves.joined, true), (moves.left, false)] {
                 for node in &nodes {
@@ -74,7 +65,7 @@ impl Nodes {
         for node in self.layers.publish() {
             self.states.change(node);
         }
-        self.states.take_changes(&self.layers, take);
+        self.states.take_changes(&self.layers, origins, take);
         self.layers.forget_dirty();
     }
 
@@ -114,7 +105,7 @@ impl Nodes {
             states.insert(node, state);
         }
         for (unit, placed) in engine.placed() {
-            apply::fill(unit, &placed, &mut states);
+            apply::fill(unit, &placed, &mut states, &|it| engine.origin_of(it));
         }
         self.states.append(states);
     }

@@ -108,6 +108,9 @@ impl Unit {
     }
 }
 
+/// Returns the unit that has compiled a flow. It also knows units that the last run has dropped.
+pub(crate) type Origins<'a> = &'a dyn Fn(&CompiledFlow) -> Unit;
+
 /// The hash under which the [index of traces](crate::trace::index) lists a logical flow's unit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct TraceKey(pub(crate) u32);

@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Contributor;
+use crate::output::compilation::unit::Unit;
 use crate::output::directive::{Directive, DirectiveKey};
 
 /// See the [module](self).
 #[derive(Default, Debug)]
 pub(in crate::output::compilation) struct Directives {
     /// Each list is sorted by unit, and not empty.
-    all: BTreeMap<DirectiveKey, Vec<(Contributor, Arc<Directive>)>>,
+    all: BTreeMap<DirectiveKey, Vec<(Unit, Arc<Directive>)>>,
     /// The effective directives before this compilation, for the keys that it has touched.
     touched: BTreeMap<DirectiveKey, Option<Arc<Directive>>>,
 }
@@ -25,7 +25,7 @@ impl Directives {
     /// Sets the directive that a unit gives under a key. `None` removes it.
     pub(in crate::output::compilation) fn set(
         &mut self,
-        unit: &Contributor,
+        unit: &Unit,
         key: DirectiveKey,
         directive: Option<&Arc<Directive>>,
     ) {

@@ -14,11 +14,12 @@ use std::sync::Arc;
 
 use openflow_rs::EncodedKey;
 
-use super::{Contributor, NodeState, Slot};
+use super::{NodeState, Slot, Source};
 use crate::network::node::NodeName;
 use crate::output::compilation::CompiledFlow;
 use crate::output::compilation::layer::{self, FlowLayer, Layer, LayerId, NodeLayers};
 use crate::output::compilation::layers::{Encoded, Layers, Offers};
+use crate::output::compilation::unit::Origins;
 
 impl NodeState {
     /// Adds the node to a layer, or removes it.
@@ -30,13 +31,13 @@ impl NodeState {
     }
 
     /// Takes the latest versions of the node's layers, and resolves the keys that may be irregular.
-    pub(super) fn follow(&mut self, node: &NodeName, layers: &Layers) {
+    pub(super) fn follow(&mut self, node: &NodeName, layers: &Layers, origins: Origins<'_>) {
         let mut next = NodeLayers {
             flows: self.latest(&layers.flows, &self.layers.flows),
             groups: self.latest(&layers.groups, &self.layers.groups),
         };
         for key in self.dirty_keys(node, &layers.flows) {
-            self.resolve(node, &key, &layers.flows, &mut next.flows);
+            self.resolve(node, &key, &layers.flows, &mut next.flows, origins);
         }
         if next != *self.layers {
             self.layers = Arc::new(next);
@@ -86,9 +87,11 @@ impl NodeState {
         key: &EncodedKey,
         offers: &Offers<CompiledFlow>,
         layers: &mut [FlowLayer],
+        origins: Origins<'_>,
     ) {
-        if let Some((contributor, flow)) = self.borrowed.remove(key) {
-            self.remove(&contributor, &flow);
+        if let Some(flow) = self.borrowed.remove(key) {
+            self.touch(key);
+            self.flows.remove(Source::Layer, &flow, origins);
         }
         // A node may have a layer for each of hundreds of subnets, and few layers have the key.
         let offered = offers.of(key);
@@ -102,10 +105,9 @@ impl NodeState {
                 offers.find(|offer| offer.except.as_ref() != Some(node))
             });
             if let Some(offer) = applying.min_by_key(|it| (&it.unit, &it.entry.packed)) {
-                let contributor = Contributor::borrowed(&offer.unit);
-                self.put(&contributor, &offer.entry);
-                let borrowed = (contributor, Arc::clone(&offer.entry));
-                self.borrowed.insert(key.clone(), borrowed);
+                self.touch(key);
+                self.flows.put(Source::Layer, &offer.entry, origins);
+                self.borrowed.insert(key.clone(), Arc::clone(&offer.entry));
             }
         }
         let having = offers.of(key).map(|(id, _)| id);

@@ -5,8 +5,8 @@
 //! switch gets. That is the first ordinary flow. If all have only `conjunction` actions, `parts.rs`
 //! combines them.
 //!
-//! Must not: store a key, or take more than 16 bytes for a slot with one flow. There is one for
-//! nearly every flow of every node, and its flow contains the key.
+//! Must not: store more than a pointer for a slot with one flow. There is one for nearly every flow
+//! of every node, and its flow contains the key and identifies the unit.
 
 use std::hash::BuildHasher as _;
 use std::slice;
@@ -18,43 +18,31 @@ use rustc_hash::FxBuildHasher;
 
 use super::parts;
 use crate::output::compilation::CompiledFlow;
-use crate::output::compilation::unit::Unit;
+use crate::output::compilation::unit::Origins;
 
-/// See the [module](self).
+/// See the [module](self). No key is in both tables.
 #[derive(Default, Debug)]
-pub(super) struct Slots(HashTable<Slot>);
-
-/// The unit that contributes a flow. The order of units decides between flows with the same key.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::output::compilation) struct Contributor(Arc<Origin>);
-
-#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Origin {
-    unit: Unit,
-    /// True if the flow is from a layer. The unit may also place the same flow on the node itself.
-    is_borrowed: bool,
+pub(super) struct Slots {
+    /// The keys with one contribution, which is the node's own.
+    single: HashTable<Arc<CompiledFlow>>,
+    others: HashTable<Box<Contributions>>,
 }
 
-impl Contributor {
-    pub(in crate::output::compilation) fn own(unit: Unit) -> Contributor {
-        let is_borrowed = false;
-        Contributor(Arc::new(Origin { unit, is_borrowed }))
-    }
-
-    pub(super) fn borrowed(unit: &Unit) -> Contributor {
-        let (unit, is_borrowed) = (unit.clone(), true);
-        Contributor(Arc::new(Origin { unit, is_borrowed }))
-    }
+/// Where a node has a flow from. A unit may contribute the same flow in both ways.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Source {
+    Own,
+    Layer,
 }
 
-#[derive(Debug)]
-pub(super) enum Slot {
-    One(Contributor, Arc<CompiledFlow>),
-    /// Two or more.
-    Many(Box<Contributions>),
+/// The contributions with one key.
+#[derive(Clone, Copy)]
+pub(super) enum Slot<'a> {
+    One(&'a Arc<CompiledFlow>),
+    Many(&'a Contributions),
 }
 
-/// Flows with the same key, ordered by unit and encoded bytes.
+/// Flows with the same key, ordered by unit, source and encoded bytes. Never empty.
 #[derive(Debug)]
 pub(super) struct Contributions {
     all: All,
@@ -63,11 +51,14 @@ pub(super) struct Contributions {
 }
 
 /// Not a tree, which has room for eleven. Nearly all have two.
-type All = Vec<(Contributor, Arc<CompiledFlow>)>;
+type All = Vec<(Source, Arc<CompiledFlow>)>;
 
 impl Slots {
-    pub(super) fn get(&self, key: &EncodedKey) -> Option<&Slot> {
-        self.0.find(hash_of(key), |slot| slot.key() == key)
+    pub(super) fn get(&self, key: &EncodedKey) -> Option<Slot<'_>> {
+        let hash = hash_of(key);
+        let many = || self.others.find(hash, |it| it.key() == key);
+        let one = self.single.find(hash, |it| it.key() == key);
+        one.map(Slot::One).or_else(|| Some(Slot::Many(many()?)))
     }
 
     /// Returns the effective flows of a slot; none if it does not exist.
@@ -76,118 +67,125 @@ impl Slots {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.single.len() + self.others.len()
     }
 
     /// Returns the slots, in no particular order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Slot> {
-        self.0.iter()
+    pub(super) fn iter(&self) -> impl Iterator<Item = Slot<'_>> {
+        let others = self.others.iter().map(|it| Slot::Many(it));
+        self.single.iter().map(Slot::One).chain(others)
     }
 
     /// Makes room for more keys. A growing table reads all its flows.
     pub(super) fn reserve(&mut self, keys: usize) {
-        self.0.reserve(keys, |slot| hash_of(slot.key()));
+        self.single.reserve(keys, |it| hash_of(it.key()));
     }
 
     /// Adds a contribution.
-    pub(super) fn put(&mut self, contributor: &Contributor, flow: &Arc<CompiledFlow>) {
-        let (contributor, flow) = (contributor.clone(), Arc::clone(flow));
-        match self.take(flow.key()) {
-            None => self.insert(Slot::One(contributor, flow)),
-            Some(mut all) => {
-                match search(&all, &contributor, &flow) {
-                    Ok(at) => all[at].1 = flow,
-                    Err(at) => all.insert(at, (contributor, flow)),
-                }
-                self.insert_all(all);
-            }
+    pub(super) fn put(&mut self, source: Source, flow: &Arc<CompiledFlow>, origins: Origins<'_>) {
+        let mut all = self.take(flow.key());
+        if all.is_empty() && source == Source::Own {
+            return self.insert_single(Arc::clone(flow));
         }
+        match search(&all, (source, flow), origins) {
+            Ok(at) => all[at].1 = Arc::clone(flow),
+            Err(at) => all.insert(at, (source, Arc::clone(flow))),
+        }
+        self.insert(all);
     }
 
     /// Removes a contribution, if it exists.
-    pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
-        if let Some(mut all) = self.take(flow.key()) {
-            if let Ok(at) = search(&all, contributor, flow) {
-                all.remove(at);
+    pub(super) fn remove(&mut self, source: Source, flow: &CompiledFlow, origins: Origins<'_>) {
+        let mut all = self.take(flow.key());
+        if let Ok(at) = search(&all, (source, flow), origins) {
+            all.remove(at);
+        }
+        self.insert(all);
+    }
+
+    fn take(&mut self, key: &EncodedKey) -> All {
+        let hash = hash_of(key);
+        if let Ok(entry) = self.single.find_entry(hash, |it| it.key() == key) {
+            return vec![(Source::Own, entry.remove().0)];
+        }
+        let entry = self.others.find_entry(hash, |it| it.key() == key);
+        entry.map_or_else(|_| All::new(), |it| it.remove().0.all)
+    }
+
+    fn insert(&mut self, mut all: All) {
+        match all[..] {
+            [] => {}
+            [(Source::Own, _)] => self.insert_single(all.remove(0).1),
+            _ => {
+                let effective = OnceLock::new();
+                let slot = Box::new(Contributions { all, effective });
+                (self.others).insert_unique(hash_of(slot.key()), slot, |it| hash_of(it.key()));
             }
-            self.insert_all(all);
         }
     }
 
-    fn take(&mut self, key: &EncodedKey) -> Option<All> {
-        let entry = self.0.find_entry(hash_of(key), |slot| slot.key() == key);
-        Some(match entry.ok()?.remove().0 {
-            Slot::One(contributor, flow) => vec![(contributor, flow)],
-            Slot::Many(contributions) => contributions.all,
-        })
-    }
-
-    fn insert_all(&mut self, mut all: All) {
-        if all.len() > 1 {
-            let effective = OnceLock::new();
-            self.insert(Slot::Many(Box::new(Contributions { all, effective })));
-        } else if let Some((contributor, flow)) = all.pop() {
-            self.insert(Slot::One(contributor, flow));
-        }
-    }
-
-    fn insert(&mut self, slot: Slot) {
-        let hash = |slot: &Slot| hash_of(slot.key());
-        self.0.insert_unique(hash(&slot), slot, hash);
+    fn insert_single(&mut self, flow: Arc<CompiledFlow>) {
+        (self.single).insert_unique(hash_of(flow.key()), flow, |it| hash_of(it.key()));
     }
 }
 
-impl Slot {
+impl<'a> Slot<'a> {
     /// The key of all contributions.
-    pub(super) fn key(&self) -> &EncodedKey {
+    pub(super) fn key(self) -> &'a EncodedKey {
         match self {
-            Slot::One(_, flow) => flow.key(),
-            Slot::Many(it) => it.all[0].1.key(),
+            Slot::One(flow) => flow.key(),
+            Slot::Many(contributions) => contributions.key(),
         }
     }
 
-    pub(super) fn effective(&self) -> &[Arc<CompiledFlow>] {
+    pub(super) fn effective(self) -> &'a [Arc<CompiledFlow>] {
         match self {
-            Slot::One(_, flow) => slice::from_ref(flow),
+            Slot::One(flow) => slice::from_ref(flow),
             Slot::Many(contributions) => contributions.effective(),
         }
     }
 
-    /// Returns the unit of the effective flow. If that combines the flows of several units, returns
-    /// the first of these.
-    pub(super) fn contributor(&self) -> Option<&Unit> {
-        let all = match self {
-            Slot::One(contributor, _) => return Some(&contributor.0.unit),
-            Slot::Many(contributions) => &contributions.all,
-        };
-        let mut ordinary = all.iter().filter(|(_, flow)| !flow.is_conjunctive());
-        let (contributor, _) = ordinary.next().or_else(|| all.first())?;
-        Some(&contributor.0.unit)
+    /// Returns the contribution that is effective, or the first of those that are combined.
+    pub(super) fn first(self) -> &'a CompiledFlow {
+        match self {
+            Slot::One(flow) => flow,
+            Slot::Many(it) => it.ordinary().unwrap_or(&it.all[0].1),
+        }
     }
 }
 
 impl Contributions {
+    fn key(&self) -> &EncodedKey {
+        self.all[0].1.key()
+    }
+
+    fn flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
+        self.all.iter().map(|(_, flow)| flow)
+    }
+
+    /// Returns the first ordinary flow. Its actions run even if no conjunctive match is complete,
+    /// so it takes precedence.
+    fn ordinary(&self) -> Option<&Arc<CompiledFlow>> {
+        self.flows().find(|flow| !flow.is_conjunctive())
+    }
+
     fn effective(&self) -> &[Arc<CompiledFlow>] {
-        let find = || {
-            let all = || self.all.iter().map(|(_, flow)| flow);
-            let mut ordinary = all().filter(|flow| !flow.is_conjunctive());
-            // The actions of an ordinary flow run even if no conjunctive match is complete, so it
-            // comes first.
-            match ordinary.next() {
-                Some(flow) => vec![Arc::clone(flow)],
-                None => parts::combined(all()),
-            }
-        };
-        self.effective.get_or_init(find)
+        self.effective.get_or_init(|| match self.ordinary() {
+            Some(flow) => vec![Arc::clone(flow)],
+            None => parts::combined(self.flows()),
+        })
     }
 }
 
-fn search(all: &All, contributor: &Contributor, flow: &CompiledFlow) -> Result<usize, usize> {
-    all.binary_search_by(|it| (&it.0, &it.1.packed).cmp(&(contributor, &flow.packed)))
+fn search(
+    all: &All,
+    (source, flow): (Source, &CompiledFlow),
+    origins: Origins<'_>,
+) -> Result<usize, usize> {
+    let wanted = (origins(flow), source, &flow.packed);
+    all.binary_search_by(|(source, it)| (origins(it), *source, &it.packed).cmp(&wanted))
 }
 
 fn hash_of(key: &EncodedKey) -> u64 {
     FxBuildHasher.hash_one(key)
 }
-
-const _: () = assert!(size_of::<Slot>() <= 16);

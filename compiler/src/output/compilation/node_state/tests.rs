@@ -7,8 +7,9 @@ use uuid::Uuid;
 use super::*;
 use crate::output::compilation::unit::Unit;
 
-fn unit(number: u8) -> Contributor {
-    Contributor::own(Unit::Port(Uuid::from_u128(u128::from(number))))
+/// Returns the unit of a flow in tests, where the cell with each number is that of a port.
+pub(super) fn unit_of(flow: &CompiledFlow) -> Unit {
+    Unit::Port(Uuid::from_u128(flow.origin().unwrap().into()))
 }
 
 fn flow(port: u8, actions: Vec<Action>) -> Arc<CompiledFlow> {
@@ -34,8 +35,18 @@ fn ordinary(port: u8, table: u8) -> Arc<CompiledFlow> {
 }
 
 impl NodeState {
+    fn put_as(&mut self, unit: u8, flow: &CompiledFlow) {
+        let flow = CompiledFlow::of(flow.packed.clone(), Some(unit.into()));
+        self.put(&Arc::new(flow), &unit_of);
+    }
+
+    fn remove_as(&mut self, unit: u8, flow: &CompiledFlow) {
+        let flow = CompiledFlow::of(flow.packed.clone(), Some(unit.into()));
+        self.remove(&flow, &unit_of);
+    }
+
     fn take_delta(&mut self) -> NodeDelta {
-        let change = self.take_change(&NodeName::from("n1"), &Layers::default());
+        let change = self.take_change(&NodeName::from("n1"), &Layers::default(), &unit_of);
         change.expanded()
     }
 }
@@ -50,9 +61,9 @@ fn effective(state: &NodeState) -> Vec<String> {
 fn parts_of_conjunctive_matches_with_the_same_key_are_combined() {
     let mut state = NodeState::default();
     let (one, other) = (conjunctive(1, 9, 1), conjunctive(1, 4, 2));
-    state.put(&unit(1), &one);
-    state.put(&unit(2), &other);
-    state.put(&unit(1), &conjunctive(1, 5, 1));
+    state.put_as(1, &one);
+    state.put_as(2, &other);
+    state.put_as(1, &conjunctive(1, 5, 1));
     let actions = |state: &NodeState| state.flow(one.key()).map(|flow| flow.flow().actions);
     let part = |id, clause| Action::Conjunction { id, clause, n: 2 };
     assert_eq!(
@@ -60,11 +71,11 @@ fn parts_of_conjunctive_matches_with_the_same_key_are_combined() {
         Some(vec![part(4, 2), part(5, 1), part(9, 1)])
     );
     state.take_delta();
-    state.remove(&unit(2), &other);
+    state.remove_as(2, &other);
     assert_eq!(actions(&state), Some(vec![part(5, 1), part(9, 1)]));
     assert_eq!(state.take_delta().flows.len(), 1);
-    state.remove(&unit(1), &one);
-    state.remove(&unit(1), &conjunctive(1, 5, 1));
+    state.remove_as(1, &one);
+    state.remove_as(1, &conjunctive(1, 5, 1));
     assert_eq!(state.flow_count(), 0);
 }
 
@@ -81,7 +92,7 @@ fn very_many_parts_of_conjunctive_matches_are_divided_and_none_is_lost() {
     let mut state = NodeState::default();
     for number in 0..10u8 {
         let begin = u32::from(number) * 2_000;
-        state.put(&unit(number), &flow(1, parts(begin..begin + 2_000)));
+        state.put_as(number, &flow(1, parts(begin..begin + 2_000)));
     }
     let all = |state: &NodeState| {
         let flows = state.flows().flat_map(|flow| flow.flow().actions);
@@ -97,17 +108,17 @@ fn very_many_parts_of_conjunctive_matches_are_divided_and_none_is_lost() {
     assert!(sent > 5, "{sent} flows");
     for found in state.flows() {
         assert_eq!(state.flow(found.key()), Some(found));
-        assert!(state.contributor(found.key()).is_some());
+        assert!(state.contribution(found.key()).is_some());
     }
     // One part more changes one of the flows.
     let more = flow(1, parts(20_000..20_001));
-    state.put(&unit(11), &more);
+    state.put_as(11, &more);
     assert_eq!(state.take_delta().flows.len(), 1);
-    state.remove(&unit(11), &more);
+    state.remove_as(11, &more);
     assert_eq!(state.take_delta().flows.len(), 1);
     for number in 0..10u8 {
         let begin = u32::from(number) * 2_000;
-        state.remove(&unit(number), &flow(1, parts(begin..begin + 2_000)));
+        state.remove_as(number, &flow(1, parts(begin..begin + 2_000)));
     }
     assert_eq!(state.take_delta().flows.len(), sent);
     assert_eq!(state.flow_count(), 0);
@@ -117,10 +128,10 @@ fn very_many_parts_of_conjunctive_matches_are_divided_and_none_is_lost() {
 fn an_ordinary_flow_hides_parts_of_conjunctive_matches_until_it_is_removed() {
     let mut state = NodeState::default();
     let (part, whole) = (conjunctive(1, 9, 1), ordinary(1, 64));
-    state.put(&unit(1), &part);
-    state.put(&unit(2), &whole);
+    state.put_as(1, &part);
+    state.put_as(2, &whole);
     assert_eq!(state.flow(whole.key()), Some(&whole));
-    state.remove(&unit(2), &whole);
+    state.remove_as(2, &whole);
     assert_eq!(state.flow(whole.key()), Some(&part));
 }
 
@@ -138,15 +149,15 @@ proptest! {
         for (number, port, what, is_added) in steps {
             if is_added {
                 wanted.insert((number, port, what));
-                state.put(&unit(number), &made(port, what));
+                state.put_as(number, &made(port, what));
             } else {
                 wanted.remove(&(number, port, what));
-                state.remove(&unit(number), &made(port, what));
+                state.remove_as(number, &made(port, what));
             }
         }
         let mut fresh = NodeState::default();
         for (number, port, what) in wanted {
-            fresh.put(&unit(number), &made(port, what));
+            fresh.put_as(number, &made(port, what));
         }
         prop_assert_eq!(effective(&state), effective(&fresh));
     }

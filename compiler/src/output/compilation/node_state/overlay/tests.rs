@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use openflow_rs::internal::PackedFlow;
 use openflow_rs::{Action, Field, Flow, Match};
 use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
 use crate::output::compilation::FlowChange;
+use crate::output::compilation::node_state::tests::unit_of;
 use crate::output::compilation::unit::{SharedPart, Unit};
 use crate::output::logical_flow::NodeSet;
 
@@ -22,7 +24,7 @@ struct Placed {
 }
 
 impl Placed {
-    fn flow(self) -> Arc<CompiledFlow> {
+    fn flow(self, unit: u8) -> Arc<CompiledFlow> {
         let flow = Flow {
             table: 8,
             priority: 50,
@@ -30,14 +32,15 @@ impl Placed {
             matches: Match::new().exact(Field::InPort, self.key),
             actions: vec![Action::Resubmit { table: self.action }],
         };
-        Arc::new(CompiledFlow::new(flow).unwrap())
+        let packed = PackedFlow::alone(flow).unwrap();
+        Arc::new(CompiledFlow::of(packed, Some(unit.into())))
     }
 
-    fn shared(self) -> Option<SharedPart> {
+    fn shared(self, unit: u8) -> Option<SharedPart> {
         Some(SharedPart {
             layer: set(self.layer?),
             except: self.is_excepted.then(node),
-            flows: [self.flow()].into(),
+            flows: [self.flow(unit)].into(),
             groups: [].into(),
         })
     }
@@ -88,12 +91,11 @@ proptest! {
             for (number, new) in changes {
                 let old = units.remove(&number);
                 units.extend(new.map(|new| (number, new)));
-                let [before, after] = [old, new].map(|it| it.and_then(Placed::shared));
+                let [before, after] = [old, new].map(|it| it?.shared(number));
                 layers.replace(&unit(number), before.as_slice(), after.as_slice());
-                let contributor = Contributor::own(unit(number));
                 let [old, new] = [old, new].map(|it| it.filter(|it| it.layer.is_none()));
-                old.inspect(|old| state.remove(&contributor, &old.flow()));
-                new.inspect(|new| state.put(&contributor, &new.flow()));
+                old.inspect(|old| state.remove(&old.flow(number), &unit_of));
+                new.inspect(|new| state.put(&new.flow(number), &unit_of));
             }
             is_member = membership.unwrap_or(is_member);
             for (layer, is_member) in (0..).zip(is_member) {
@@ -101,7 +103,7 @@ proptest! {
                 state.set_layer(layers.set_nodes(&set(layer), Some(nodes)).layer, is_member);
             }
             layers.publish().for_each(drop);
-            for change in state.take_change(&node(), &layers).expanded().flows {
+            for change in state.take_change(&node(), &layers, &unit_of).expanded().flows {
                 match change {
                     FlowChange::Put(flow) => {
                         prop_assert_ne!(switch.insert(flow.key().clone(), flow.clone()), Some(flow));
@@ -114,7 +116,7 @@ proptest! {
             for (number, placed) in &units {
                 let applies = |layer: u8| is_member[usize::from(layer)] && !placed.is_excepted;
                 if placed.layer.is_none_or(applies) {
-                    expected.put(&Contributor::own(unit(*number)), &placed.flow());
+                    expected.put(&placed.flow(*number), &unit_of);
                 }
             }
             prop_assert_eq!(&by_key(&state), &by_key(&expected));
