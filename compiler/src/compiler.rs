@@ -157,16 +157,24 @@ impl Compiler {
 /// Like [`apply_update`] for each input, in an order that makes a large compilation faster.
 pub fn apply_updates(compiler: &mut Compiler, updates: Vec<Update>) {
     // Before any other update drops the cells that tell which addresses a port has had.
-    for update in &updates {
-        if let Update::Nb(RowUpdate::LogicalSwitchPort(port, _)) = update {
-            compiler.reuse.observe(&compiler.engine, *port);
-        }
-    }
-    by_namespace(updates).for_each(|update| apply_update(compiler, update));
+    updates.iter().for_each(|it| observe(compiler, it));
+    by_namespace(updates).for_each(|update| set_inputs(compiler, update));
 }
 
 /// Records an input. This is cheap, because all work is deferred to [`Compiler::compile`].
 pub fn apply_update(compiler: &mut Compiler, update: Update) {
+    observe(compiler, &update);
+    set_inputs(compiler, update);
+}
+
+/// Remembers the addresses of a port before its row changes.
+fn observe(compiler: &mut Compiler, update: &Update) {
+    if let Update::Nb(RowUpdate::LogicalSwitchPort(port, _)) = update {
+        compiler.reuse.observe(&compiler.engine, *port);
+    }
+}
+
+fn set_inputs(compiler: &mut Compiler, update: Update) {
     match update {
         Update::Nb(change) => {
             if let RowUpdate::NbGlobal(_, row) = &change {
@@ -176,9 +184,6 @@ pub fn apply_update(compiler: &mut Compiler, update: Update) {
                 compiler.set(cell::AnswersBoundOnly, is_set.then_some(true), Vec::new());
                 let is_off = row.as_deref().is_some_and(is_record_off);
                 compiler.set(cell::RecordIsOff, is_off.then_some(true), Vec::new());
-            }
-            if let RowUpdate::LogicalSwitchPort(port, _) = &change {
-                compiler.reuse.observe(&compiler.engine, *port);
             }
             let name = change.name().unwrap_or_default();
             compiler.set_unserved(change.uuid(), name, change.unserved());
