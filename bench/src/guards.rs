@@ -30,18 +30,18 @@ struct Cluster {
 #[test]
 fn the_work_of_a_change_does_not_grow_with_the_cluster() {
     let expected = "\
-first pod on a node: 2 rows, 2 units, 1 nodes, 16 entries, 2696 bytes
-second pod there: 2 rows, 2 units, 1 nodes, 7 entries, 1360 bytes
-pod with a policy: 3 rows, 3 units, 1 nodes, 33 entries, 4864 bytes
-endpoint: 4 rows, 3 units, all nodes, 17 entries, 2960 bytes
-endpoint removed: 4 rows, 1 units, all nodes, 17 entries, 184 bytes
-pod removed: 2 rows, 1 units, 1 nodes, 7 entries, 64 bytes
+first pod on a node: 2 rows, 1 units, 1 nodes, 15 entries, 2672 bytes
+second pod there: 2 rows, 3 units, 1 nodes, 8 entries, 1464 bytes
+pod with a policy: 3 rows, 2 units, 1 nodes, 32 entries, 4840 bytes
+endpoint: 4 rows, 2 units, all nodes, 16 entries, 2936 bytes
+endpoint removed: 4 rows, 1 units, all nodes, 16 entries, 184 bytes
+pod removed: 2 rows, 1 units, 1 nodes, 8 entries, 144 bytes
 Service: 3 rows, 1 units, all nodes, 2 entries, 216 bytes
 Service removed: 3 rows, 0 units, all nodes, 2 entries, 0 bytes
 policy: 3 rows, 4 units, 1 nodes, 17 entries, 2168 bytes
 policy removed: 3 rows, 1 units, 1 nodes, 17 entries, 280 bytes
 the same pod again: 0 rows, 0 units, 0 nodes, 0 entries, 0 bytes
-node: 5 rows, 9 units, all nodes, 6 entries, 896 bytes
+node: 5 rows, 8 units, all nodes, 6 entries, 896 bytes
 ";
     for size in [8, 40] {
         assert_eq!(costs(size), expected, "{size} nodes");

@@ -29,6 +29,7 @@ use crate::output::compilation::nodes::Nodes;
 use crate::output::compilation::unit::Unit;
 use crate::output::compilation::{Compilation, CompiledFlow, NodeState, Statistics};
 use crate::policy::reuse::Reuse;
+use crate::trace::remote::{RemoteUnits, UnitsOfNode};
 use crate::update::{Update, by_namespace};
 
 /// The incremental compiler. The same inputs give the same flows, in any order. There is one
@@ -43,6 +44,8 @@ pub struct Compiler {
     reuse: Reuse,
     /// Empty unless a user of the public API has asked for logical flows.
     pub(crate) frozen_flows: FrozenFlows,
+    /// Empty unless a trace since the last compilation has reached a node of another controller.
+    remote_units: RemoteUnits,
 }
 
 impl Compiler {
@@ -56,6 +59,7 @@ impl Compiler {
             nodes: Nodes::default(),
             reuse: Reuse::default(),
             frozen_flows: FrozenFlows::default(),
+            remote_units: RemoteUnits::default(),
         }
     }
 
@@ -102,6 +106,7 @@ impl Compiler {
         convert: fn(NodeChange) -> Option<T>,
     ) -> (Compilation, BTreeMap<NodeName, T>) {
         self.frozen_flows = FrozenFlows::default();
+        self.remote_units = RemoteUnits::default();
         self.engine.run();
         self.engine.program_mut().units.settle();
         self.reuse.compare(&self.engine);
@@ -143,6 +148,11 @@ impl Compiler {
     pub(crate) fn contributor(&self, node: &NodeName, key: &EncodedKey) -> Option<Unit> {
         let flow = self.nodes.get(node)?.contribution(key)?;
         Some(self.engine.origin_of(flow))
+    }
+
+    /// Returns the units that only the owner of a node compiles. None for an own node.
+    pub(crate) fn remote_units(&mut self, node: &NodeName) -> &UnitsOfNode {
+        self.remote_units.of(&mut self.engine, node)
     }
 
     pub(crate) fn engine_mut(&mut self) -> &mut Engine {

@@ -43,10 +43,10 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [2_470, 152]),
-        ("rows", [975, 51]),
+        ("northd", [2_340, 152]),
+        ("rows", [915, 47]),
         ("observer", [595, 10]),
-        ("compiler", [8_100, 344]),
+        ("compiler", [6_640, 308]),
         ("ledgers", [650, 1]),
     ];
     // Twice the size, so that hash tables are equally full.

@@ -227,7 +227,7 @@ macro_rules! table {
     /// All rows of `Sampling_App`.
     relation SamplingApps -> Uuid;
     /// Groups that a switch port is in.
-    relation GroupsOfPort(port: Uuid) -> Uuid;
+    sparse GroupsOfPort(port: Uuid) -> Uuid;
     /// Switches and groups that list an ACL.
     relation OwnersOfAcl(acl: Uuid) -> PortSet;
     /// Switches that list a port.
@@ -517,6 +517,8 @@ macro_rules! table {
     /// Nodes with a router that asks the ports of a switch for unlisted addresses. `None` if the
     /// switch has no such hosts.
     computed AskingNodes(switch: Uuid) -> Arc<BTreeSet<NodeName>> = neighbour::asking_nodes;
+    /// True if the floods of a switch reach only its ports on the sender's node.
+    computed FloodsLocally(switch: Uuid) -> bool = flood::is_local;
     /// Adds the nodes and routers of a switch with load balancers to those of its set.
     computed BalancedNodes(switch: Uuid) -> () = balancer::row::nodes;
     /// Nodes with a port of a switch that has a set of load balancers.
@@ -618,8 +620,10 @@ macro_rules! table {
 
     // Identities.
 
-    /// The identity of a switch port.
-    computed Identified(port: Uuid) -> identity::Identified = identity::row::read;
+    /// Registers a switch port under its identity and in its port groups, and demands its flows.
+    computed Enrolled(port: Uuid) -> model::Enrolment = enrolment::enrol;
+    /// Ports on a node of another controller, for which no unit is compiled.
+    sparse UncompiledAt(node: NodeName) -> Uuid;
     /// Switches with a port that has an identity.
     relation SwitchesWith(identity: identity::Identity) -> Uuid;
     /// Ports with an identity.
@@ -627,8 +631,6 @@ macro_rules! table {
 
     // Access control.
 
-    /// Adds the node, the switch and the identity of a port to the relations of its port groups.
-    computed GroupedPort(port: Uuid) -> () = acl::row::grouped_port;
     /// Nodes with a port of a group.
     relation NodesOfGroup(group: Uuid) -> NodeName;
     /// Switches with a port of a group.

@@ -10,8 +10,8 @@ use crate::engine::{CellId, Column, Consequence, Kind, Program, Upkeep};
 use crate::guest::dns;
 use crate::guest::{advertisement, dhcp};
 use crate::network::topology::{
-    domain, external, flood, localnet, localport, named_sets, neighbour, place, residence,
-    router_port, row, switch_port, unserved,
+    domain, enrolment, external, flood, localnet, localport, named_sets, neighbour, place,
+    residence, router_port, row, switch_port, unserved,
 };
 use crate::network::unit;
 use crate::policy::{acl, identity, mirror, qos};

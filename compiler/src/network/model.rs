@@ -10,6 +10,7 @@
 mod activation;
 pub(crate) mod address;
 mod derived;
+mod enrolment;
 mod location;
 mod place;
 mod router_port;
@@ -18,6 +19,7 @@ mod unserved;
 
 pub(crate) use activation::Activation;
 pub(crate) use derived::{DERIVED_MAC_HIGH, Derived, derived_mac, encoded_address};
+pub(crate) use enrolment::{Enrolment, PortUnits};
 pub(crate) use location::{Fact, LocationChange, Locations};
 pub(crate) use place::{FloodReach, Place, SubnetPlacement};
 pub(crate) use router_port::{

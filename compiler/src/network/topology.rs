@@ -18,6 +18,7 @@
 
 pub(crate) mod disabled;
 pub(crate) mod domain;
+pub(crate) mod enrolment;
 pub(crate) mod external;
 pub(crate) mod flood;
 pub(crate) mod listed;

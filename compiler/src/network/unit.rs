@@ -67,12 +67,15 @@ pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Compile
     Some(Arc::new(compiled))
 }
 
-/// Writes the logical flows of a compiled unit again, without lowering them. A controller does not
-/// keep logical flows, so a trace gets them this way.
+/// Writes the logical flows of a unit without lowering them. A controller does not keep logical
+/// flows, so a trace gets them this way.
 pub(crate) fn logical_flows(engine: &mut cell::Engine, unit: &Unit) -> Option<Vec<LogicalFlow>> {
     let key = cell::CompiledUnit(unit.clone()).into();
     let Unit::Acl(uuid) = *unit else {
-        return engine.reread(&key, |reader| write(reader, unit).into_logical(reader));
+        let flows = |reader: &mut Reader<'_>| write(reader, unit).into_logical(reader);
+        // A unit that is not compiled has no cell, so it borrows the reader of another.
+        let common = cell::CompiledUnit(Unit::Common).into();
+        return (engine.reread(&key, flows)).or_else(|| engine.reread(&common, flows));
     };
     let acl = engine.reread(&cell::Acl(uuid).into(), |reader| {
         acl::row::read_with_logical_forms(reader, uuid)

@@ -115,7 +115,8 @@ impl Reuse {
             source: Some(address),
             ..CtTuple::default()
         };
-        let is_anonymous = engine.get(cell::Identified(port)).is_none();
+        let is_anonymous =
+            (engine.get(cell::Enrolled(port))).is_none_or(|it| it.identified.is_none());
         for node in engine.all(cell::NodesOfDomain(domain)) {
             let zones = zones(engine, node, domain);
             if is_anonymous || !zones.is_empty() {

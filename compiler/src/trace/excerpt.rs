@@ -10,7 +10,8 @@
 //! ```
 //!
 //! Invariants: the result equals that of [`interpret`](crate::interpret::interpret) on the complete
-//! [`View`]. The work is proportional to the length of the packet's path.
+//! [`View`]. The work is proportional to the length of the packet's path. The first trace after a
+//! compilation also writes the pods of each remote node that it reaches (`remote.rs`).
 //!
 //! Must not: change a cell.
 
@@ -229,7 +230,7 @@ impl Network for Excerpt<'_> {
         stage: Stage,
         packet: &Packet,
     ) -> Vec<Cow<'_, LogicalFlow>> {
-        let compiler = self.compiler.borrow();
+        let mut compiler = self.compiler.borrow_mut();
         let engine = compiler.engine();
         let cells = engine
             .program()
@@ -241,6 +242,8 @@ impl Network for Excerpt<'_> {
         for symbol in PortSymbol::ALL {
             units.extend(compiler.acls_about(packet.port(*symbol)));
         }
+        let remote = compiler.remote_units(node);
+        units.extend(remote.look_up(node, datapath, stage, packet).cloned());
         drop(compiler);
         // The address of a domain name counts like a connection with its label.
         let labelled = |label: &u32| {

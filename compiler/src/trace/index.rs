@@ -46,8 +46,18 @@ enum Equality<'a> {
 }
 
 impl UnitIndex {
-    /// Returns the key of a flow, and makes look-ups in its stage compare its field.
-    pub(crate) fn key_of(&mut self, flow: &LogicalFlow) -> TraceKey {
+    /// Returns the keys of flows, sorted, and makes look-ups in their stages compare their fields.
+    pub(crate) fn keys_of<'a>(
+        &mut self,
+        flows: impl IntoIterator<Item = &'a LogicalFlow>,
+    ) -> Vec<TraceKey> {
+        let mut keys = Vec::from_iter(flows.into_iter().map(|it| self.key_of(it)));
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    fn key_of(&mut self, flow: &LogicalFlow) -> TraceKey {
         let equality = Equality::of(&flow.matches);
         if let Equality::Field { part, mask, .. } = equality {
             self.compared

@@ -19,7 +19,7 @@ pub(crate) fn route_hosts(row: &mut LogicalRouterPort, gateway6: &str) {
 
 /// Returns a cluster as northd writes it, with floods that stay on their node. Each namespace has a
 /// pod on every node but the last, where only `ns0` has one.
-fn cluster(nodes: u8, namespaces: u8) -> Network {
+pub(crate) fn cluster(nodes: u8, namespaces: u8) -> Network {
     let mut network = Network::default();
     (1..=nodes).for_each(|node| network.node(node.into()));
     let router = network.router("cluster");
@@ -47,7 +47,7 @@ fn add_pod(network: &mut Network, namespace: u8, node: u8) {
     network.port(switch, &name, &addresses, node.into(), ofport);
 }
 
-fn ipv4(namespace: u8, node: u8) -> Ipv4Addr {
+pub(crate) fn ipv4(namespace: u8, node: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 128, node, namespace + 1)
 }
 
@@ -63,33 +63,40 @@ fn router_mac(namespace: u8) -> Mac {
     Mac([0x0a, 0x57, 0, 0, 0, namespace])
 }
 
-/// Pings from the pod of `ns1` on the first node, on the plain and on the general path. Checks that
-/// one packet arrives: its port, its source and its TTL.
-#[track_caller]
-fn check(network: &Network, to: IpAddr, ttl: u8, (port, source, left): (&str, IpAddr, u128)) {
+/// Returns a ping from the pod of `ns1` on the first node.
+pub(crate) fn ping(to: IpAddr, ttl: u8) -> Packet {
     let from = ipv4(1, 1);
     let mut packet = Packet::new();
     packet.set(Symbol::EthSrc, mac(from));
     packet.set(Symbol::EthDst, router_mac(1));
     packet.set(Symbol::IpTtl, ttl);
-    let (field, source) = match (to, source) {
-        (IpAddr::V4(to), IpAddr::V4(source)) => {
+    match to {
+        IpAddr::V4(to) => {
             packet.set(Symbol::EthType, 0x800u16);
             packet.set(Symbol::IpProto, 1u8);
             packet.set(Symbol::Icmp4Type, 8u8);
             packet.set(Symbol::Ip4Src, from);
             packet.set(Symbol::Ip4Dst, to);
-            (Symbol::Ip4Src, source.to_bits().into())
         }
-        (IpAddr::V6(to), IpAddr::V6(source)) => {
+        IpAddr::V6(to) => {
             packet.set(Symbol::EthType, 0x86ddu16);
             packet.set(Symbol::IpProto, 58u8);
             packet.set(Symbol::Icmp6Type, 128u8);
             packet.set(Symbol::Ip6Src, ipv6(from));
             packet.set(Symbol::Ip6Dst, to);
-            (Symbol::Ip6Src, source.to_bits())
         }
-        _ => panic!("{to} and {source} are of different families"),
+    }
+    packet
+}
+
+/// Sends a [`ping`] on the plain and on the general path. Checks that one packet arrives: its port,
+/// its source and its TTL.
+#[track_caller]
+fn check(network: &Network, to: IpAddr, ttl: u8, (port, source, left): (&str, IpAddr, u128)) {
+    let packet = ping(to, ttl);
+    let (field, source) = match source {
+        IpAddr::V4(source) => (Symbol::Ip4Src, source.to_bits().into()),
+        IpAddr::V6(source) => (Symbol::Ip6Src, source.to_bits()),
     };
     for plain_path in [true, false] {
         let (compiler, _) = network.compile_with(Options {
@@ -196,6 +203,23 @@ fn the_first_pod_of_a_namespace_on_a_node_changes_that_node_with_the_same_work_i
             "{:?}",
             large.statistics
         );
+    }
+}
+
+#[test]
+fn a_switch_has_a_group_on_a_node_only_while_it_has_two_ports_there() {
+    let one = cluster(3, 3);
+    let mut two = one.clone();
+    let addresses = "0a:58:0a:80:01:09 10.128.1.9";
+    two.port(two.switch_named("ns1"), "second", addresses, 1, 99);
+    let mut compiler = one.compile();
+    let groups = |it: &Compiler| it.desired(&node_name(1)).expect("a node").groups().len();
+    let before = groups(&compiler);
+    for (from, to, expected) in [(&one, &two, before + 1), (&two, &one, before)] {
+        follow(&mut compiler, from, to);
+        assert_eq!(groups(&compiler), expected);
+        let flows = |it| dump(it, &node_name(1));
+        assert_eq!(flows(&compiler), flows(&to.compile()));
     }
 }
 

@@ -165,6 +165,8 @@ fn without_multicast_the_first_pod_of_a_switch_on_a_node_changes_no_own_flow_els
 fn a_switch_on_too_many_nodes_is_reported_and_no_flow_names_a_missing_group() {
     let mut network = Network::default();
     let switch = network.switch("shop");
+    // The first node has two ports, so that it needs a group for its own floods.
+    network.port(switch, "other", "02:00:00:00:ff:ff", 1, 2);
     for node in 1..=801 {
         network.node(node);
         let mac = format!("02:00:00:00:{:02x}:{:02x}", node / 256, node % 256);
@@ -186,7 +188,7 @@ fn a_switch_on_too_many_nodes_is_reported_and_no_flow_names_a_missing_group() {
     };
     let (buckets, messages) = problems(&network);
     assert!(
-        buckets == Some(1) && messages.contains("more than 800 nodes"),
+        buckets == Some(2) && messages.contains("more than 800 nodes"),
         "{messages}"
     );
     let last = *network.switches[&switch].ports.last().expect("a port");
@@ -194,7 +196,7 @@ fn a_switch_on_too_many_nodes_is_reported_and_no_flow_names_a_missing_group() {
     smaller.remove_port(last);
     assert_eq!(problems(&smaller), (Some(800), String::new()));
     keep_floods_on_their_node(&mut network);
-    assert_eq!(problems(&network), (Some(1), String::new()));
+    assert_eq!(problems(&network), (Some(2), String::new()));
 }
 
 #[test]

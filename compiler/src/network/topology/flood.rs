@@ -42,6 +42,14 @@ pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid) -> Option<FloodReach>
     Some(FloodReach::SharedList)
 }
 
+/// Returns true if a node needs nothing for the floods of a switch but the list of its own ports.
+pub(crate) fn is_local(reader: &mut Reader<'_>, switch: Uuid) -> bool {
+    reader.read(cell::FloodReach(switch)) == Some(&FloodReach::OwnNode)
+        && reader.is_empty(cell::LocalnetsOf(switch))
+        && reader.is_empty(cell::NodesOfUnknown(switch))
+        && reader.read(cell::AskingNodes(switch)).is_none()
+}
+
 /// Most nodes that a flood reaches. The actions for all copies have to fit into one flow of Open
 /// vSwitch's datapath.
 const NODES_MAX: usize = 800;

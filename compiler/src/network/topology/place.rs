@@ -26,13 +26,12 @@ use crate::network::model::{
     Fact, Link, Place, SubnetPlacement, SwitchPort, derived_mac, encoded_address,
 };
 use crate::network::node::NodeName;
-use crate::output::compilation::unit::Unit;
 use crate::routing::host_route;
 use crate::routing::host_route::row::Reach;
 
 /// Returns the node and the OpenFlow port of a switch port, or `None` if it is not bound on a known
 /// node. Also adds the node to the sets of nodes, records the location of the port's addresses, and
-/// demands the port's flows.
+/// has the port [enrolled](super::enrolment).
 pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     let switch_port = reader.read(cell::SwitchPort(port)).cloned()?;
     if switch_port.localnet.is_some() || switch_port.kind.is_placeless() {
@@ -52,7 +51,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
         reader.put(domain.clone(), node.clone());
         join_switch(reader, (port, &switch_port), node);
     }
-    reader.demand(cell::CompiledUnit(Unit::Port(port)));
+    reader.demand(cell::Enrolled(port));
     // In a *switched* subnet, which spans nodes, routers compute the destination MAC from the IP
     // address. If this port's MAC is derived from an address that it does not have, it would
     // receive that address's packets. So that subnet must not be switched.
@@ -124,8 +123,6 @@ fn join_switch(reader: &mut Reader<'_>, (port, switch_port): (Uuid, &SwitchPort)
         reader.put(cell::NodesOfUnknown(switch), node.clone());
         reader.put(cell::UnknownPortsAt(switch, node.clone()), port);
     }
-    let groups = Unit::Groups(switch, node.clone());
-    reader.demand(cell::CompiledUnit(groups));
 }
 
 /// If a router runs on only one node, adds that node to its domain, even if it holds no port.

@@ -165,7 +165,7 @@ impl Listed {
             }
             Listed::PortOfGroup(group, port) => vec![
                 Emission::member(cell::GroupsOfPort(port), group),
-                Emission::demand(cell::GroupedPort(port)),
+                Emission::demand(cell::Enrolled(port)),
             ],
             Listed::AclOfGroup(group, acl) => {
                 vec![Emission::member(
@@ -334,7 +334,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             if row.kind != "router" {
                 all.push(Emission::demand(cell::SwitchPort(row.uuid)));
                 all.push(Emission::demand(cell::Place(row.uuid)));
-                // The port of a pod has no flows until it is bound, and then `Place` demands them.
+                // A pod's port has no flows until it is bound, and then `Enrolled` demands them.
                 // Other ports have ARP and ND replies even while they are unbound.
                 if !row.external_ids.contains_key(keys::OWNER) {
                     all.push(demand_flows(Unit::Port(row.uuid)));
@@ -360,7 +360,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 all.push(demand_flows(Unit::PortRate(row.uuid)));
             }
             if row.external_ids.contains_key(keys::IDENTITY) {
-                all.push(Emission::demand(cell::Identified(row.uuid)));
+                all.push(Emission::demand(cell::Enrolled(row.uuid)));
             }
             match row.kind.as_str() {
                 "localnet" => all.extend([

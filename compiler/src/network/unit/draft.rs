@@ -235,9 +235,7 @@ impl Draft {
             recent: Recent::default(),
         };
         let index = &mut reader.program_mut().units;
-        let mut keys = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.key_of(flow)));
-        keys.sort_unstable();
-        keys.dedup();
+        let keys = index.keys_of(self.flows.iter().map(|(flow, _)| flow));
         for (flow, target) in self.flows {
             finish.logical(reader, flow, &target);
         }

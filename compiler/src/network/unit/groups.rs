@@ -16,7 +16,9 @@
 use openflow_rs::{Action as OfAction, Bucket, Field, Group, GroupType};
 use uuid::Uuid;
 
-use super::draft::{Draft, datapath_key, datapath_name, port_flow, port_key, tunnel_address};
+use super::draft::{
+    Draft, datapath_key, datapath_name, keys_of, port_flow, port_key, tunnel_address,
+};
 use super::{neighbour, tunnel_entry};
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
@@ -89,6 +91,21 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
     }
     let uplink = uplink.filter(|uplink| uplink.takes_unknown);
     unknown(reader, draft, switch, node, datapath, uplink.as_ref());
+}
+
+/// Like [`compile`], if floods on `node` reach this port alone. That needs no group.
+pub(super) fn compile_for_one(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (switch, port): (Uuid, Uuid),
+    node: &NodeName,
+) {
+    if let Some((datapath, port)) = keys_of(reader, switch, port) {
+        // As in a bucket, the actions work on a copy of the packet.
+        let actions = vec![OfAction::Clone(to_port(port.get()))];
+        let flow = port_flow(table::OUTPUT, datapath, PortKey::FLOOD, actions);
+        draft.physical(&Scope::At(node.clone()), flow);
+    }
 }
 
 fn report_unlearned(reader: &mut Reader<'_>, switch: Uuid) {
@@ -237,11 +254,14 @@ fn local_buckets(reader: &mut Reader<'_>, switch: Uuid, ports: Vec<Uuid>) -> Vec
         .collect();
     keys.sort_unstable();
     keys.into_iter()
-        .map(|key| {
-            let to_port = OfAction::set(Field::Reg(register::OUTPORT), key);
-            Bucket::new(u32::from(key), vec![to_port, resubmit(table::OUTPUT)])
-        })
+        .map(|key| Bucket::new(u32::from(key), to_port(key)))
         .collect()
+}
+
+/// Returns actions that send a flooded packet to the port with this key.
+fn to_port(key: u16) -> Vec<OfAction> {
+    let to_port = OfAction::set(Field::Reg(register::OUTPORT), key);
+    vec![to_port, resubmit(table::OUTPUT)]
 }
 
 fn remote_buckets(

@@ -38,12 +38,12 @@ use super::draft::{
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
 };
-use super::{full_frames, virtual_port};
+use super::{full_frames, groups, virtual_port};
 use crate::cells::cell::{self, ConnectedNetwork, Reader};
 use crate::guest::live_migration;
 use crate::network::model::{
-    Derived, Place, PlainRouter, PortKind, RouterPort, SubnetPlacement, SwitchPort, derived_mac,
-    encoded_address,
+    Derived, Place, PlainRouter, PortKind, PortUnits, RouterPort, SubnetPlacement, SwitchPort,
+    derived_mac, encoded_address,
 };
 use crate::network::topology::derived_port;
 use crate::output::expression::destined_to;
@@ -75,6 +75,24 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         compile_at(reader, draft, (port, &switch_port), place);
     }
     live_migration::flow::compile(reader, draft, (port, &switch_port), &place);
+    let units = reader.read(cell::Enrolled(port)).and_then(|it| it.units);
+    if units == Some(PortUnits::WithFlood) {
+        groups::compile_for_one(reader, draft, (switch_port.switch, port), &place.node);
+    }
+}
+
+/// Returns true if all flows of a port are for its own node, as for most pods. Other nodes reach it
+/// by an address prefix, and have no port that may ask for its MAC.
+pub(crate) fn stays_on_its_node(reader: &mut Reader<'_>, port: &SwitchPort, place: &Place) -> bool {
+    let is_host_routed = |reader: &mut Reader<'_>, ip| match reach(reader, port.switch, ip) {
+        Reach::HostRoute(it, _) => reader.is_empty(cell::RoutesVia(it.router_port.router, ip)),
+        Reach::Subnet(_) | Reach::None => false,
+    };
+    !port.is_host
+        && place.target.is_none()
+        && reader.read(cell::PlainRouter(port.switch)).is_some()
+        && derived_port(reader, port).is_some()
+        && port.ips().all(|(_, ip)| is_host_routed(reader, ip))
 }
 
 /// Adds the flows for one place of a port. The target of a migration gets only flows for its own

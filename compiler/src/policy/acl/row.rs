@@ -50,7 +50,7 @@ use crate::tunnel::vxlan;
 use terms::{NewTerm, terms};
 use verdict::{Side, priority};
 
-pub(crate) use groups::{grouped_port, is_placed, set_member};
+pub(crate) use groups::{is_placed, join_groups, set_member};
 pub(crate) use terms::{family, listed_sets};
 
 /// Requests the ACL flows of every port of a switch. This is needed if an ACL of the switch names

@@ -68,7 +68,7 @@ fn carries_identities(reader: &mut Reader<'_>, port: &SwitchPort) -> bool {
 /// identity, only the first of them sends it. So a pod in another namespace gains nothing from
 /// labels that collide on purpose.
 pub(crate) fn sent(reader: &mut Reader<'_>, port: Uuid, switch: Uuid) -> Option<Identity> {
-    let identity = reader.read(cell::Identified(port))?.identity;
+    let identity = reader.read(cell::Enrolled(port))?.identified?.identity;
     (reader.first(cell::SwitchesWith(identity)) == Some(switch)).then_some(identity)
 }
 
@@ -99,9 +99,10 @@ pub(crate) fn covers(reader: &mut Reader<'_>, group: Uuid) -> bool {
 /// Returns the match by which receivers recognize packets from the address `ip` of a group's port.
 pub(crate) fn sender(reader: &mut Reader<'_>, group: Uuid, port: Uuid, ip: IpAddr) -> Sender {
     // After a change of labels, a pod's membership says nothing about new pods with its identity.
-    let current = reader
-        .read(cell::Identified(port))
-        .filter(|it| it.is_current);
+    let identified = reader
+        .read(cell::Enrolled(port))
+        .and_then(|it| it.identified);
+    let current = identified.filter(|it| it.is_current);
     let identity = current.map(|it| it.identity);
     let identity = identity.filter(|it| reader.is(cell::StandsFor(group, *it)));
     // A port may also send from link-local and unspecified addresses. These carry its identity but

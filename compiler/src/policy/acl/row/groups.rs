@@ -17,6 +17,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 
 use crate::cells::cell::{self, Reader};
+use crate::network::model::PortUnits;
 use crate::network::topology::localport::places;
 use crate::output::compilation::unit::Unit;
 use crate::policy::acl::model::{AddressSet, PortSet, Recognition};
@@ -24,14 +25,17 @@ use crate::policy::identity;
 use crate::policy::identity::model::Identity;
 
 /// Adds the switch, the node and the identity of a port to each of its groups.
-pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
+pub(crate) fn join_groups(reader: &mut Reader<'_>, port: Uuid, identity: Option<Identity>) {
+    let groups = reader.members(cell::GroupsOfPort(port));
+    if groups.is_empty() {
+        return;
+    }
     let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
         return;
     };
     let places = places(reader, port);
-    let identity = reader.read(cell::Identified(port)).map(|it| it.identity);
     reader.demand(cell::SetMember(port));
-    for group in reader.members(cell::GroupsOfPort(port)) {
+    for group in groups {
         // This includes a port without a node, such as that of a router: the ACLs of a group hold
         // on every switch with one of its ports.
         reader.put(cell::SwitchesOfGroup(group), switch);
@@ -56,9 +60,8 @@ pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
 /// requests the port's ACL flows.
 pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
     for group in reader.members(cell::GroupsOfPort(port)) {
-        let has_acls = !reader.is_empty(cell::AclsAbout(PortSet::Group(group)));
-        if has_acls && !places(reader, port).is_empty() {
-            reader.demand(cell::CompiledUnit(Unit::PolicedPort(port)));
+        if !reader.is_empty(cell::AclsAbout(PortSet::Group(group))) {
+            police(reader, port);
         }
         for recognition in reader.members(cell::UsesOf(group)) {
             let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
@@ -78,6 +81,18 @@ pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
                 }
                 reader.demand(cell::CompiledUnit(Unit::AddressSet(set, part)));
             }
+        }
+    }
+}
+
+/// Requests the ACL flows of a port, if it is on a node.
+fn police(reader: &mut Reader<'_>, port: Uuid) {
+    let units = reader.read(cell::Enrolled(port)).and_then(|it| it.units);
+    for place in places(reader, port) {
+        match units {
+            // Traces need the flows that the nodes with ACLs share.
+            Some(PortUnits::Remote) => reader.put(cell::PolicedNodes, place.node),
+            _ => reader.demand(cell::CompiledUnit(Unit::PolicedPort(port))),
         }
     }
 }
