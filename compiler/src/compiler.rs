@@ -29,7 +29,7 @@ use crate::output::compilation::nodes::Nodes;
 use crate::output::compilation::unit::Unit;
 use crate::output::compilation::{Compilation, CompiledFlow, NodeState, Statistics};
 use crate::policy::reuse::Reuse;
-use crate::trace::remote::{RemoteUnits, UnitsOfNode};
+use crate::trace::remote::{RemoteUnits, UnitsOfNode, Write};
 use crate::update::{Update, by_namespace};
 
 /// The incremental compiler. The same inputs give the same flows, in any order. There is one
@@ -151,8 +151,8 @@ impl Compiler {
     }
 
     /// Returns the units that only the owner of a node compiles. None for an own node.
-    pub(crate) fn remote_units(&mut self, node: &NodeName) -> &UnitsOfNode {
-        self.remote_units.of(&mut self.engine, node)
+    pub(crate) fn remote_units(&mut self, node: &NodeName, write: Write) -> &UnitsOfNode {
+        self.remote_units.of(&mut self.engine, node, write)
     }
 
     pub(crate) fn engine_mut(&mut self) -> &mut Engine {

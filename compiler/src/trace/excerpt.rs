@@ -242,7 +242,7 @@ impl Network for Excerpt<'_> {
         for symbol in PortSymbol::ALL {
             units.extend(compiler.acls_about(packet.port(*symbol)));
         }
-        let remote = compiler.remote_units(node);
+        let remote = compiler.remote_units(node, unit::logical_flows);
         units.extend(remote.look_up(node, datapath, stage, packet).cloned());
         drop(compiler);
         // The address of a domain name counts like a connection with its label.

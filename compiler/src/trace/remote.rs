@@ -12,9 +12,8 @@ use weft_expr::Packet;
 use super::index::UnitIndex;
 use crate::cells::cell::{self, Engine};
 use crate::network::node::NodeName;
-use crate::network::unit::logical_flows;
 use crate::output::compilation::unit::Unit;
-use crate::output::logical_flow::DatapathRef;
+use crate::output::logical_flow::{DatapathRef, LogicalFlow};
 use crate::pipeline::stage::Stage;
 
 /// The nodes that traces have reached.
@@ -29,20 +28,28 @@ pub(crate) struct UnitsOfNode {
     units: Vec<Unit>,
 }
 
+/// Writes the logical flows of a unit.
+pub(crate) type Write = fn(&mut Engine, &Unit) -> Option<Vec<LogicalFlow>>;
+
 impl RemoteUnits {
-    pub(crate) fn of(&mut self, engine: &mut Engine, node: &NodeName) -> &UnitsOfNode {
+    pub(crate) fn of(
+        &mut self,
+        engine: &mut Engine,
+        node: &NodeName,
+        write: Write,
+    ) -> &UnitsOfNode {
         let entry = self.0.entry(node.clone());
-        entry.or_insert_with(|| UnitsOfNode::new(engine, node))
+        entry.or_insert_with(|| UnitsOfNode::new(engine, node, write))
     }
 }
 
 impl UnitsOfNode {
-    fn new(engine: &mut Engine, node: &NodeName) -> UnitsOfNode {
+    fn new(engine: &mut Engine, node: &NodeName, write: Write) -> UnitsOfNode {
         let ports = engine.all(cell::UncompiledAt(node.clone()));
         let units = Vec::from_iter(ports.flat_map(|it| [Unit::Port(*it), Unit::PolicedPort(*it)]));
         let mut index = UnitIndex::default();
         for (position, unit) in (0..).zip(&units) {
-            let flows = logical_flows(engine, unit).unwrap_or_default();
+            let flows = write(engine, unit).unwrap_or_default();
             let keys = index.keys_of(&flows);
             index.replace(position, &[], &keys);
         }
