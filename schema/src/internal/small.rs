@@ -1,7 +1,8 @@
 //! A sorted map and a sorted set: a single entry, a vector while small, and a tree once large.
 //!
 //! weft has such a collection for each pod, workload and policy, and most have one or two entries.
-//! The smallest B-tree reserves space for eleven.
+//! The smallest B-tree reserves space for eleven. Others have an entry for each pod of a node or a
+//! namespace, and a third of a tree or a hash table would be empty.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -65,18 +66,20 @@ impl<K: Ord, V> SmallMap<K, V> {
 
     /// Sets the value of a key, and returns the one before.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        if let Some(known) = self.get_mut(&key) {
-            return Some(std::mem::replace(known, value));
-        }
-        self.get_or_insert(key, value);
-        None
+        let mut value = Some(value);
+        let stored = self.get_or_insert_with(key, || value.take().expect("it is called once"));
+        value.map(|new| std::mem::replace(stored, new))
     }
 
     /// Returns the value of a key. Adds the key with this value if it is missing.
-    #[expect(clippy::indexing_slicing, reason = "the entry was found or inserted")]
     pub fn get_or_insert(&mut self, key: K, value: V) -> &mut V {
+        self.get_or_insert_with(key, || value)
+    }
+
+    #[expect(clippy::indexing_slicing, reason = "the entry was found or inserted")]
+    fn get_or_insert_with(&mut self, key: K, value: impl FnOnce() -> V) -> &mut V {
         if matches!(&self.0, Form::Few(few) if few.is_empty()) {
-            self.0 = Form::One((key, value));
+            self.0 = Form::One((key, value()));
             let Form::One((_, value)) = &mut self.0 else {
                 unreachable!("it was just assigned");
             };
@@ -97,14 +100,16 @@ impl<K: Ord, V> SmallMap<K, V> {
             Form::One((_, value)) => value,
             Form::Few(few) => {
                 let at = find(few, &key).unwrap_or_else(|at| {
-                    // Most maps do not grow, so no more space is reserved.
-                    few.reserve_exact(1);
-                    few.insert(at, (key, value));
+                    // Most maps do not grow, so little space is reserved.
+                    if few.len() == few.capacity() {
+                        few.reserve_exact(few.len().div_ceil(8));
+                    }
+                    few.insert(at, (key, value()));
                     at
                 });
                 &mut few[at].1
             }
-            Form::Many(many) => many.entry(key).or_insert(value),
+            Form::Many(many) => many.entry(key).or_insert_with(value),
         }
     }
 
@@ -269,8 +274,8 @@ fn find<K: Borrow<Q>, Q: Ord + ?Sized, V>(few: &[(K, V)], key: &Q) -> Result<usi
     few.binary_search_by(|(known, _)| known.borrow().cmp(key))
 }
 
-/// Most entries of a vector.
-const FEW: usize = 16;
+/// Most entries of a vector: more than a node has pods. An insertion moves a few kilobytes.
+const FEW: usize = if cfg!(test) { 16 } else { 256 };
 
 #[cfg(test)]
 mod tests {
