@@ -10,6 +10,7 @@ use std::ops::{Deref, DerefMut};
 use uuid::Uuid;
 
 use crate::held::held_table;
+use crate::internal::HasKey;
 use crate::text::{Text, TextMap, TextSet};
 
 held_table! {
@@ -132,6 +133,18 @@ impl RareStorage {
 impl PartialEq for RareStorage {
     fn eq(&self, other: &Self) -> bool {
         self.columns() == other.columns()
+    }
+}
+
+impl HasKey<Uuid> for PortRow {
+    fn key(&self) -> &Uuid {
+        &self.uuid
+    }
+}
+
+impl HasKey<str> for PortRow {
+    fn key(&self) -> &str {
+        &self.name
     }
 }
 
