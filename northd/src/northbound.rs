@@ -7,7 +7,7 @@
 //!
 //! Invariant: after the operations of [`Northbound::plan`], the next plan has none.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation};
 use weft_schema::internal::live_migration::ACTIVATION_STRATEGY;
-use weft_schema::internal::{GroupRow, TextMap};
+use weft_schema::internal::{GroupRow, KeyedSet, TextMap};
 use weft_schema::nb::{LoadBalancerGroup, LogicalRouter, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{ColumnError, RowId, Table as _, keys};
 
@@ -24,7 +24,7 @@ use crate::index::{Record, Row, host_record_of};
 /// The rows of the tables that northd writes.
 #[derive(Debug, Default)]
 pub(crate) struct Northbound {
-    rows: HashMap<Uuid, Row>,
+    rows: KeyedSet<Uuid, Row>,
     /// Rows by table and name, for tables with unique names. A clash is noticed before the database
     /// refuses the transaction.
     named: HashSet<ByName>,
@@ -93,7 +93,7 @@ impl Northbound {
         let changes = match event {
             Event::Snapshot(changes) => {
                 self.mark_all_dirty(desired);
-                self.rows.clear();
+                self.rows = KeyedSet::default();
                 self.named.clear();
                 self.is_known = true;
                 changes
@@ -109,7 +109,12 @@ impl Northbound {
         for change in changes {
             self.dirty.insert(change.uuid);
             match Row::read(&change) {
-                Ok(row) => self.put(change.uuid, row),
+                Ok(row) => {
+                    // Most changes are northd's own, and need no second copy.
+                    let same = desired.get(&change.uuid);
+                    let same = same.filter(|it| row.as_ref() == Some(it)).cloned();
+                    self.put(change.uuid, same.or(row));
+                }
                 Err(error) => {
                     self.put(change.uuid, None);
                     errors.push(error);
@@ -171,7 +176,7 @@ impl Northbound {
 
     /// Compares all rows again in the next plan.
     pub(crate) fn mark_all_dirty(&mut self, desired: &BTreeMap<Uuid, Row>) {
-        self.dirty.extend(self.rows.keys());
+        self.dirty.extend(self.rows.values().map(Row::uuid));
         self.dirty.extend(desired.keys());
     }
 
@@ -236,7 +241,7 @@ impl Northbound {
 
     fn put(&mut self, uuid: Uuid, row: Option<Row>) {
         let old = match &row {
-            Some(row) => self.rows.insert(uuid, row.clone()),
+            Some(row) => self.rows.insert(row.clone()),
             None => self.rows.remove(&uuid),
         };
         if let Some(old) = old.map(ByName)
@@ -251,8 +256,8 @@ impl Northbound {
 
     /// Returns what `read` finds in the rows that northd wrote, in the order of their UUIDs.
     fn own_rows<'a, T>(&'a self, read: impl Fn(&'a Row) -> Option<T>) -> Vec<T> {
-        let own = self.rows.iter().filter(|(_, row)| is_owned(row));
-        let mut found = Vec::from_iter(own.filter_map(|(uuid, row)| Some((*uuid, read(row)?))));
+        let own = self.rows.values().filter(|row| is_owned(row));
+        let mut found = Vec::from_iter(own.filter_map(|row| Some((row.uuid(), read(row)?))));
         found.sort_unstable_by_key(|(uuid, _)| *uuid);
         found.into_iter().map(|(_, it)| it).collect()
     }

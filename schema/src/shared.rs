@@ -1,11 +1,11 @@
 //! One copy of a typed row for all parts of a process.
 //!
 //! ```text
-//!   northd ─offer─▶ typed row ─▶ database ─▶ an equal typed row ─adopt─▶ controller, compiler
+//!   northd ─offer─▶ typed row ─▶ database ─▶ an equal typed row ─take─▶ controller, compiler
 //!                       └────────── weak reference, by UUID ───────┘
 //! ```
 //!
-//! A typed row takes up to 2 KiB, and northd and the controller both keep every one. Both functions
+//! A typed row takes up to 2 KiB, and northd and the controller both keep every one. All functions
 //! return what `Arc::new` would, so only the use of memory depends on earlier calls.
 //!
 //! Must not: keep a row alive.
@@ -29,6 +29,12 @@ pub fn adopt<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
     adopt_in(&ROWS, row)
 }
 
+/// Like [`adopt`], but ends the offer, so that it takes no more memory. For the only reader of a
+/// process that keeps its rows.
+pub(crate) fn take<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
+    take_in(&ROWS, row)
+}
+
 /// Like [`offer`], for the public view of a row that weft holds in another type.
 pub(crate) fn view<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
     offer_in(&VIEWS, row)
@@ -47,6 +53,15 @@ fn adopt_in<T: Table + Send + Sync + 'static>(offered: &Mutex<Offered>, row: T) 
     equal.unwrap_or_else(|| Arc::new(row))
 }
 
+fn take_in<T: Table + Send + Sync + 'static>(offered: &Mutex<Offered>, row: T) -> Arc<T> {
+    let row = adopt_in(offered, row);
+    // A row that was not offered has no weak reference. The writer may have offered a newer one.
+    if Arc::weak_count(&row) > 0 {
+        lock(offered).remove(&row.uuid());
+    }
+    row
+}
+
 #[derive(Default)]
 struct Offered {
     rows: HashMap<Uuid, Weak<dyn Any + Send + Sync>>,
@@ -62,6 +77,14 @@ impl Offered {
             self.rows.shrink_to(self.purge_at);
         }
         self.rows.insert(uuid, row);
+    }
+
+    fn remove(&mut self, uuid: &Uuid) {
+        self.rows.remove(uuid);
+        if self.rows.len() < self.rows.capacity() / 8 {
+            self.purge_at = self.rows.len().saturating_mul(2);
+            self.rows.shrink_to(self.purge_at);
+        }
     }
 }
 
@@ -97,6 +120,25 @@ mod tests {
         assert!(Arc::ptr_eq(&written, &offer(switch("shop"))));
         let renamed = offer(switch("office"));
         assert!(Arc::ptr_eq(&renamed, &adopt(switch("office"))));
+    }
+
+    #[test]
+    fn rows_that_were_taken_leave_no_entry_unless_a_newer_one_is_offered() {
+        let offered = Mutex::default();
+        let switch = |number, name: &str| LogicalSwitch {
+            uuid: Uuid::from_u128(number),
+            name: name.to_owned(),
+            ..LogicalSwitch::default()
+        };
+        let written = Vec::from_iter((0..1_000).map(|it| offer_in(&offered, switch(it, "shop"))));
+        let renamed = offer_in(&offered, switch(0, "office"));
+        for (number, row) in (0..).zip(&written) {
+            let taken = take_in(&offered, switch(number, "shop"));
+            assert_eq!(Arc::ptr_eq(row, &taken), number > 0);
+        }
+        assert!(lock(&offered).rows.capacity() < 16);
+        let taken = take_in(&offered, switch(0, "office"));
+        assert!(Arc::ptr_eq(&renamed, &taken) && lock(&offered).rows.is_empty());
     }
 
     #[test]

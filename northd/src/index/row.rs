@@ -9,7 +9,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
-use weft_schema::internal::{PortRow, RowUpdate, Text, TextMap, held};
+use weft_schema::internal::{HasKey, PortRow, RowUpdate, Text, TextMap, held};
 use weft_schema::nb::{
     Acl, DhcpOptions, HaChassis, HaChassisGroup, LoadBalancer, LoadBalancerGroup, LogicalRouter,
     LogicalRouterPolicy, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch,
@@ -47,7 +47,7 @@ macro_rules! rows {
                     return Ok(None);
                 };
                 Ok(match &*change.table {
-                    $( $table::NAME => Some(Self::$table(shared::adopt(held::$table::from_row(change.uuid, row)?))), )*
+                    $( $table::NAME => Some(Self::$table(Arc::new(held::$table::from_row(change.uuid, row)?))), )*
                     _ => None,
                 })
             }
@@ -71,9 +71,7 @@ macro_rules! rows {
 
             /// UUID of the row.
             pub fn uuid(&self) -> Uuid {
-                match self {
-                    $( Self::$table(row) => row.uuid, )*
-                }
+                *self.key()
             }
 
             /// Name of the table.
@@ -95,6 +93,14 @@ macro_rules! rows {
                 match (self, old) {
                     $( (Self::$table(new), Some(Self::$table(old))) => new.update_from(old), )*
                     $( (Self::$table(new), _) => vec![new.insert()], )*
+                }
+            }
+        }
+
+        impl HasKey<Uuid> for Row {
+            fn key(&self) -> &Uuid {
+                match self {
+                    $( Self::$table(row) => &row.uuid, )*
                 }
             }
         }

@@ -12,6 +12,7 @@ pub(super) mod network;
 mod pod;
 mod tenant;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
@@ -189,9 +190,16 @@ impl Rows {
         new.dedup_by_key(|(uuid, _)| *uuid);
         let mut changes = Vec::with_capacity(new.len());
         for (uuid, new) in new {
-            let old = match &new {
-                Some(row) => self.rows.insert(uuid, row.clone()),
-                None => self.rows.remove(&uuid),
+            let old = match (self.rows.entry(uuid), &new) {
+                // An unchanged row stays, because other parts of the process share it.
+                (Entry::Occupied(known), Some(row)) if known.get() == row => continue,
+                (Entry::Vacant(_), None) => continue,
+                (Entry::Occupied(mut known), Some(row)) => Some(known.insert(row.clone())),
+                (Entry::Occupied(known), None) => Some(known.remove()),
+                (Entry::Vacant(place), Some(row)) => {
+                    place.insert(row.clone());
+                    None
+                }
             };
             if let Some(view) = self.view.get_mut() {
                 match new.clone().and_then(NbRow::of) {
@@ -199,9 +207,7 @@ impl Rows {
                     None => view.remove(&uuid),
                 };
             }
-            if old != new {
-                changes.push(Delta { uuid, old, new });
-            }
+            changes.push(Delta { uuid, old, new });
         }
         changes
     }

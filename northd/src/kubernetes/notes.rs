@@ -22,7 +22,7 @@ use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::serde::de::DeserializeOwned;
-use kube::api::{PartialObjectMeta, Patch, PatchParams, Request};
+use kube::api::{Patch, PatchParams, Request};
 use kube::{Api, Client, Resource};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -253,7 +253,7 @@ where
     let answer = HeaderValue::from_static(METADATA_ONLY);
     request.headers_mut().insert(ACCEPT, answer);
     let client = objects.into_client();
-    client.request::<PartialObjectMeta<K>>(request).await?;
+    client.request_text(request).await?;
     Ok(())
 }
 

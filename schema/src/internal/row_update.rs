@@ -56,7 +56,7 @@ macro_rules! row_updates {
                 let (uuid, row) = (change.uuid, change.row.as_ref());
                 match &*change.table {
                     $( nb::$name::NAME => {
-                        let row = row.map(|row| held::$name::from_row(uuid, row).map(shared::adopt));
+                        let row = row.map(|row| held::$name::from_row(uuid, row).map(shared::take));
                         Some(row.transpose().map(|row| Self::$name(uuid, row)))
                     } )*
                     _ => None,
