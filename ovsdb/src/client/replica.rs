@@ -1,8 +1,8 @@
 //! A monitor's copy of the rows, kept current by the server's updates (RFC 7047 §4.1.6,
 //! ovsdb-server(7) §4.1.14).
 //!
-//! A copy with a limit is one of many, and its reader keeps little of each row. So it packs short
-//! rows (`replica/packed.rs`). Other copies share their rows with the reader.
+//! A copy with a limit is one of many, and its reader keeps little of each row. So it packs rows
+//! of up to 64 KiB (`replica/packed.rs`). Other copies share their rows with the reader.
 //!
 //! Must not: trust an update. One that does not fit the copy is an error, not a panic.
 
@@ -131,7 +131,7 @@ impl Stored {
     fn counted(row: &Arc<Row>, words: &mut Words) -> Stored {
         let mut json = Counter(0);
         serde_json::to_writer(&mut json, &**row).expect("a row has string keys");
-        let short = u16::try_from(json.0).ok().filter(|_| json.0 <= JSON_MAX);
+        let short = u16::try_from(json.0).ok();
         let packed = short.and_then(|length| Some(Stored::Packed(words.pack(row)?, length)));
         packed.unwrap_or_else(|| Stored::Shared(Arc::clone(row), json.0))
     }
@@ -213,10 +213,6 @@ fn apply_difference<'a>(
     row.remove_defaults(table);
     Ok(row)
 }
-
-/// Longest row that is packed, in bytes of JSON. Longer ones would take long to unpack for each
-/// change.
-const JSON_MAX: usize = 1024;
 
 #[cfg(test)]
 mod tests;

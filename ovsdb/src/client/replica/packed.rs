@@ -1,4 +1,4 @@
-//! Short rows as bytes, in one allocation instead of the many of a [`Row`].
+//! Rows as bytes, in one allocation instead of the many of a [`Row`].
 //!
 //! ```text
 //! row   = (name  head(SET, count) atom… | name  head(MAP, count) (key atom)…)…

@@ -60,7 +60,7 @@ fn stored(replica: &Replica) -> Content {
 
 #[test]
 fn a_copy_with_a_limit_keeps_only_long_rows_parsed() {
-    for (length, references) in [(10, 1), (JSON_MAX, 2)] {
+    for (length, references) in [(10, 1), (60_000, 1), (u16::MAX.into(), 2)] {
         let mut replica = Replica::bounded(Some(usize::MAX));
         let row = json!({"initial": {"name": "x".repeat(length)}});
         let updates = json!({"Zoo": {Uuid::from_u128(1).to_string(): row}});
