@@ -586,7 +586,7 @@ impl<P: Program> Engine<P> {
             let readers = Vec::from_iter(self.absent.readers(hash));
             readers.into_iter().for_each(|reader| self.queue(reader));
         }
-        self.index.insert(hash, id);
+        self.index.insert(&self.cells, hash, id);
         if self.cells.kind(id) == Kind::Computed {
             self.queue(id);
         }

@@ -105,8 +105,8 @@ impl CellSet {
     }
 }
 
-/// With the allocator's header, this many fill 64 bytes.
-const SEVERAL: usize = 14;
+/// Enough for the readers of a port, and for those of a workload with a few pods.
+const SEVERAL: usize = 8;
 /// Most cells of a list. Searching it takes about as long as two cache misses.
 const LISTED: usize = if cfg!(test) { 20 } else { 512 };
 

@@ -98,6 +98,13 @@ impl<P: Program> Cells<P> {
         }
     }
 
+    /// Returns all cells, in the order in which they are stored.
+    pub(super) fn ids(&self) -> impl Iterator<Item = CellId> {
+        let blocks = (0..).step_by(BLOCK).zip(&self.blocks);
+        let states = blocks.flat_map(|(first, block)| (first..).zip(&block.states));
+        states.filter_map(|(id, state)| (*state != State::Free).then_some(id))
+    }
+
     pub(super) fn level(&self, id: CellId) -> usize {
         self.place(id).0.level
     }

@@ -1,5 +1,5 @@
-//! The hash table that finds a cell by its key. It stores only the cells' numbers and hashes,
-//! because the keys are in the cells, and a copy of each would take much memory.
+//! The hash table that finds a cell by its key. It stores only the cells' numbers, because the
+//! keys are in the cells, and even a hash of each would double its size.
 //!
 //! In a large network, a look-up spends most of its time on cache misses. A key is an enum, and a
 //! computation often reads several variants with the same fields, such as `SwitchPort(port)` and
@@ -16,7 +16,7 @@ use super::{CellId, Program};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Index(HashTable<(CellId, KeyHash)>);
+pub(super) struct Index(HashTable<CellId>);
 
 impl Index {
     /// The cell under a key.
@@ -31,21 +31,29 @@ impl Index {
         hash: KeyHash,
         key: &P::Key,
     ) -> Option<CellId> {
-        let has_key = |(id, known): &(CellId, KeyHash)| *known == hash && cells.has_key(*id, key);
-        self.0.find(hash.spread(), has_key).map(|(id, _)| *id)
+        let has_key = |id: &CellId| cells.has_key(*id, key);
+        self.0.find(hash.spread(), has_key).copied()
     }
 
-    /// Adds a cell. Its key must be new.
-    pub(super) fn insert(&mut self, hash: KeyHash, id: CellId) {
-        // With its own copy of the hashes, the table grows without reading every cell.
-        self.0
-            .insert_unique(hash.spread(), (id, hash), |(_, hash)| hash.spread());
+    /// Adds the only one of `cells` that the table lacks.
+    pub(super) fn insert<P: Program>(&mut self, cells: &Cells<P>, hash: KeyHash, id: CellId) {
+        let hash_of = |id: &CellId| KeyHash::of(&cells.key(*id)).spread();
+        let known = self.0.len();
+        if known < self.0.capacity() {
+            self.0.insert_unique(hash.spread(), id, hash_of);
+            return;
+        }
+        // The table would grow by reading the cells in its own order, with a cache miss for each.
+        self.0 = HashTable::with_capacity(known + known / 2);
+        for id in cells.ids() {
+            self.0.insert_unique(hash_of(&id), id, hash_of);
+        }
     }
 
     /// Removes the cell that had this key.
     pub(super) fn remove(&mut self, key: &impl Hash, id: CellId) {
         let hash = KeyHash::of(key).spread();
-        if let Ok(entry) = self.0.find_entry(hash, |(known, _)| *known == id) {
+        if let Ok(entry) = self.0.find_entry(hash, |known| *known == id) {
             entry.remove();
         }
     }

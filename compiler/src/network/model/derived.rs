@@ -30,7 +30,7 @@ impl SwitchPort {
     /// off or allows exactly these addresses, and that the port has neither `unknown` nor
     /// `options:weft-peers`, which limits the networks that it may reach.
     pub(crate) fn derived(&self) -> Option<Derived> {
-        let [(mac, ips)] = self.addresses.as_slice() else {
+        let [(mac, ips)] = &*self.addresses else {
             return None;
         };
         let key = encoded_address(*mac)?.to_bits();
@@ -42,7 +42,7 @@ impl SwitchPort {
         {
             return None;
         }
-        let is_held_to_all = match self.security.as_slice() {
+        let is_held_to_all = match &*self.security {
             [] => true,
             [entry] => {
                 let hosts = ips.iter().map(|ip| IpNet::from(*ip));

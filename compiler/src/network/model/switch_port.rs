@@ -1,6 +1,7 @@
 //! The parsed form of logical switch ports.
 
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -11,20 +12,29 @@ use super::activation::Activation;
 use super::address::Security;
 
 /// A switch port for an interface or a physical network, with its MACs and IP addresses.
+///
+/// It dereferences to the settings that few ports have. That halves the size of a pod's port.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct SwitchPort {
     pub(crate) kind: PortKind,
     pub(crate) name: Arc<str>,
     pub(crate) switch: Uuid,
-    pub(crate) nest: Option<Nest>,
-    pub(crate) localnet: Option<Localnet>,
-    pub(crate) addresses: Vec<(Mac, Vec<IpAddr>)>,
+    pub(crate) addresses: Box<[(Mac, Vec<IpAddr>)]>,
     /// True if `addresses` has `unknown`: the port receives frames to MACs that no port has.
     pub(crate) takes_unknown: bool,
     /// Empty if port security is off.
-    pub(crate) security: Vec<Security>,
+    pub(crate) security: Box<[Security]>,
     /// True for the port that connects a node's own network stack, its *host*, to the cluster.
     pub(crate) is_host: bool,
+    /// `None` if it has none of them.
+    pub(crate) rare: Option<Box<RareSettings>>,
+}
+
+/// The settings of a [`SwitchPort`] that few ports have.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct RareSettings {
+    pub(crate) nest: Option<Nest>,
+    pub(crate) localnet: Option<Localnet>,
     /// How the controller probes this host. `None` if it does not.
     pub(crate) probes: Option<Arc<ProbeOptions>>,
     /// The only networks that the port may exchange packets with (`options:weft-peers`). `None`
@@ -35,6 +45,30 @@ pub(crate) struct SwitchPort {
     /// The packets that open the port on the node that its virtual machine migrates to. `None`
     /// unless it requests two nodes.
     pub(crate) activation: Option<Activation>,
+}
+
+impl RareSettings {
+    const NONE: &RareSettings = &RareSettings {
+        nest: None,
+        localnet: None,
+        probes: None,
+        peers: None,
+        askers: Vec::new(),
+        activation: None,
+    };
+
+    /// Returns the value for [`SwitchPort::rare`].
+    pub(crate) fn boxed(self) -> Option<Box<RareSettings>> {
+        (self != *RareSettings::NONE).then(|| Box::new(self))
+    }
+}
+
+impl Deref for SwitchPort {
+    type Target = RareSettings;
+
+    fn deref(&self) -> &RareSettings {
+        self.rare.as_deref().unwrap_or(RareSettings::NONE)
+    }
 }
 
 impl SwitchPort {

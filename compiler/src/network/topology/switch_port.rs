@@ -21,7 +21,7 @@ use crate::diagnostic::Diagnostic;
 use crate::guest::live_migration;
 use crate::network::model::address::{self, Address, Security};
 use crate::network::model::{
-    Derived, Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, SwitchPort,
+    Derived, Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, RareSettings, SwitchPort,
 };
 
 /// A diagnostic about a switch port.
@@ -75,25 +75,28 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
             reader.diagnose(diagnostic(&row, "parent_name", message));
         }
     }
-    let mut parsed = SwitchPort {
-        kind,
-        name,
-        switch,
+    let rare = RareSettings {
         nest,
         localnet,
-        addresses: Vec::new(),
-        takes_unknown: false,
-        security: Vec::new(),
-        is_host: row.options.is_true(keys::HOST),
         probes: probes(reader, &row),
         peers: networks(reader, &row, keys::PEERS),
         askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
         activation: live_migration::row::activation(reader, &row),
     };
+    let mut parsed = SwitchPort {
+        kind,
+        name,
+        switch,
+        addresses: Box::default(),
+        takes_unknown: false,
+        security: Box::default(),
+        is_host: row.options.is_true(keys::HOST),
+        rare: rare.boxed(),
+    };
     let mut has_bare_mac = false;
     if kind != PortKind::Router {
         has_bare_mac = read_addresses(reader, &row, &mut parsed);
-        read_security(reader, &row, &mut parsed);
+        parsed.security = read_security(reader, &row);
         note_aliases(reader, port, &parsed);
         // A parent may also list the address of a virtual port, which is no conflict.
         let claimed = parsed.addresses.iter();
@@ -239,13 +242,13 @@ fn check_peer(reader: &mut Reader<'_>, row: &PortRow) {
 /// Parses the column `addresses` into `parsed`. Returns true if a MAC has no IP addresses.
 fn read_addresses(reader: &mut Reader<'_>, row: &PortRow, parsed: &mut SwitchPort) -> bool {
     let mut has_bare_mac = false;
-    parsed.addresses.reserve_exact(row.addresses.len());
+    let mut addresses = Vec::with_capacity(row.addresses.len());
     for text in row.addresses.iter() {
         let mut report = |message| reader.diagnose(diagnostic(row, "addresses", message));
         match address::parse(text, &mut report) {
             Ok(Address::Known(mac, ips)) => {
                 has_bare_mac |= text.split_whitespace().count() == 1;
-                add(&mut parsed.addresses, mac, ips);
+                add(&mut addresses, mac, ips);
             }
             Ok(Address::Unknown) => parsed.takes_unknown = !parsed.kind.is_placeless(),
             Ok(Address::Dynamic) => {
@@ -253,7 +256,7 @@ fn read_addresses(reader: &mut Reader<'_>, row: &PortRow, parsed: &mut SwitchPor
                 let handed_out = handed_out.map(|text| address::parse(text, &mut |_| {}));
                 if let Some(Ok(Address::Known(mac, ips))) = handed_out {
                     has_bare_mac |= ips.is_empty();
-                    add(&mut parsed.addresses, mac, ips);
+                    add(&mut addresses, mac, ips);
                 }
             }
             Ok(Address::Router) => {
@@ -264,11 +267,12 @@ fn read_addresses(reader: &mut Reader<'_>, row: &PortRow, parsed: &mut SwitchPor
             Err(message) => reader.diagnose(diagnostic(row, "addresses", message)),
         }
     }
-    for (_, ips) in &mut parsed.addresses {
+    for (_, ips) in &mut addresses {
         ips.sort();
         ips.dedup();
     }
-    parsed.addresses.sort();
+    addresses.sort();
+    parsed.addresses = addresses.into();
     has_bare_mac
 }
 
@@ -328,20 +332,21 @@ fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
     }
 }
 
-fn read_security(reader: &mut Reader<'_>, row: &PortRow, parsed: &mut SwitchPort) {
-    parsed.security.reserve_exact(row.port_security.len());
+fn read_security(reader: &mut Reader<'_>, row: &PortRow) -> Box<[Security]> {
+    let mut security = Vec::with_capacity(row.port_security.len());
     for text in row.port_security.iter() {
         match address::parse_security(text) {
-            Ok(entries) => parsed.security.extend(entries),
+            Ok(entries) => security.extend(entries),
             Err(message) => reader.diagnose(diagnostic(row, "port_security", message)),
         }
     }
-    parsed.security.sort();
-    if parsed.security.is_empty() && !row.port_security.is_empty() {
+    security.sort();
+    if security.is_empty() && !row.port_security.is_empty() {
         // No entry could be parsed, and an empty list would switch port security off. Fail closed
         // by allowing only the zero MAC, which no port has.
-        parsed.security.push(Security::default());
+        security.push(Security::default());
     }
+    security.into()
 }
 
 /// Returns the port without the MACs and addresses that belong to other ports. Returns `None` for a
@@ -400,8 +405,8 @@ pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<
         neighbour::of_port(reader, port, &read);
     }
     let mut owned = read.claimed;
-    if addresses != owned.addresses {
-        Arc::make_mut(&mut owned).addresses = addresses;
+    if *addresses != *owned.addresses {
+        Arc::make_mut(&mut owned).addresses = addresses.into();
     }
     Some(owned)
 }

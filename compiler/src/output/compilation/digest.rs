@@ -80,7 +80,11 @@ impl Digests {
         for (part, change) in changes.into_iter().flatten() {
             match self.0.binary_search_by_key(&part, |it| it.0) {
                 Ok(at) => self.0[at].1 = self.0[at].1 + change,
-                Err(at) => self.0.insert(at, (part, change)),
+                Err(at) => {
+                    // Each session has a list, which seldom grows once it is filled.
+                    self.0.reserve_exact(1);
+                    self.0.insert(at, (part, change));
+                }
             }
         }
     }
