@@ -44,7 +44,7 @@ pub struct Compiler {
     reuse: Reuse,
     /// Empty unless a user of the public API has asked for logical flows.
     pub(crate) frozen_flows: FrozenFlows,
-    /// Empty unless a trace since the last compilation has reached a node of another controller.
+    /// Has the nodes that traces have reached since the last compilation.
     remote_units: RemoteUnits,
 }
 

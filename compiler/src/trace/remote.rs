@@ -21,7 +21,7 @@ use crate::pipeline::stage::Stage;
 pub(crate) struct RemoteUnits(FxHashMap<NodeName, UnitsOfNode>);
 
 /// The units of one node that are not compiled.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct UnitsOfNode {
     /// Lists each unit by its position in `units`.
     index: UnitIndex,
@@ -65,11 +65,7 @@ impl UnitsOfNode {
         stage: Stage,
         packet: &Packet,
     ) -> impl Iterator<Item = &Unit> {
-        let found =
-            (!self.units.is_empty()).then(|| self.index.look_up(node, datapath, stage, packet));
-        found
-            .into_iter()
-            .flatten()
-            .map(|it| &self.units[it as usize])
+        let found = self.index.look_up(node, datapath, stage, packet);
+        found.into_iter().map(|it| &self.units[it as usize])
     }
 }

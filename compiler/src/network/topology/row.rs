@@ -17,7 +17,6 @@
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use rustc_hash::FxHashSet;
 use uuid::Uuid;
 use weft_schema::internal::holder::addresses_in;
 use weft_schema::internal::{PASSTHRU, RowUpdate, SERVICE_NETWORKS, direct, vxlan};
@@ -26,6 +25,7 @@ use weft_schema::{keys, nb};
 use super::residence::chassis;
 use super::{router_port, switch_port, unserved};
 use crate::cells::cell::{self, Contribution, Emission, Holder, Holding, Key, Reader, Value};
+use crate::engine::only_in;
 use crate::network::model::address;
 use crate::output::compilation::unit::Unit;
 use crate::policy::acl::model::{AddressSet, PortSet};
@@ -81,11 +81,14 @@ pub(crate) fn difference(
     old: Option<&Value>,
     new: Option<&Value>,
 ) -> (Vec<Emission>, Vec<Emission>) {
-    let (old_ports, new_ports) = (listed(old), listed(new));
     // A list can have thousands of entries, of which few change. So compare the entries first, and
-    // build emissions only for the difference.
-    let (old_set, new_set): (FxHashSet<_>, FxHashSet<_>) =
-        (old_ports.iter().collect(), new_ports.iter().collect());
+    // build emissions only for the difference. The database has sorted most lists.
+    let [old_entries, new_entries] = [old, new].map(|row| {
+        let mut entries = listed(row);
+        entries.sort();
+        entries.dedup();
+        entries
+    });
     let (before, after) = (emissions(old), emissions(new));
     let without = |all: &[Emission], others: &[Emission]| -> Vec<Emission> {
         all.iter()
@@ -97,22 +100,14 @@ pub(crate) fn difference(
         true => (after, before),
         false => (without(&after, &before), without(&before, &after)),
     };
-    added.extend(
-        new_set
-            .difference(&old_set)
-            .flat_map(|entry| entry.emissions()),
-    );
-    removed.extend(
-        old_set
-            .difference(&new_set)
-            .flat_map(|entry| entry.emissions()),
-    );
+    added.extend(only_in(&new_entries, &old_entries).flat_map(|it| it.emissions()));
+    removed.extend(only_in(&old_entries, &new_entries).flat_map(|it| it.emissions()));
     (added, removed)
 }
 
 /// One entry of a list in a row, such as a port of a switch. The first field is the owner of the
 /// list, and the second is the entry.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Listed {
     SwitchPort(Uuid, Uuid),
     /// The same, if the switch has DNS records.

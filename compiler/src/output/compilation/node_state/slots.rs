@@ -96,6 +96,11 @@ impl Slots {
 
     /// Removes a contribution, if it exists.
     pub(super) fn remove(&mut self, source: Source, flow: &CompiledFlow, origins: Origins<'_>) {
+        let is_it = |it: &Arc<CompiledFlow>| source == Source::Own && std::ptr::eq(&**it, flow);
+        if let Ok(single) = self.single.find_entry(hash_of(flow.key()), is_it) {
+            single.remove();
+            return;
+        }
         let mut all = self.take(flow.key());
         if let Ok(at) = search(&all, (source, flow), origins) {
             all.remove(at);

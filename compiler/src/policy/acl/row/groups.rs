@@ -59,10 +59,12 @@ pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
 /// each way that is in use. If an ACL applies to a group, and the port is on a node, this also
 /// requests the port's ACL flows.
 pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
-    for group in reader.members(cell::GroupsOfPort(port)) {
-        if !reader.is_empty(cell::AclsAbout(PortSet::Group(group))) {
-            police(reader, port);
-        }
+    let groups = reader.members(cell::GroupsOfPort(port));
+    let has_acls = |group: &Uuid| !reader.is_empty(cell::AclsAbout(PortSet::Group(*group)));
+    if groups.iter().any(has_acls) {
+        police(reader, port);
+    }
+    for group in groups {
         for recognition in reader.members(cell::UsesOf(group)) {
             let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
                 return;
@@ -88,11 +90,12 @@ pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
 /// Requests the ACL flows of a port, if it is on a node.
 fn police(reader: &mut Reader<'_>, port: Uuid) {
     let units = reader.read(cell::Enrolled(port)).and_then(|it| it.units);
-    for place in places(reader, port) {
-        match units {
-            // Traces need the flows that the nodes with ACLs share.
-            Some(PortUnits::Remote) => reader.put(cell::PolicedNodes, place.node),
-            _ => reader.demand(cell::CompiledUnit(Unit::PolicedPort(port))),
-        }
+    let Some(place) = places(reader, port).into_iter().next() else {
+        return;
+    };
+    match units {
+        // Such a port has one place. Traces need the flows that the nodes with ACLs share.
+        Some(PortUnits::Remote) => reader.put(cell::PolicedNodes, place.node),
+        _ => reader.demand(cell::CompiledUnit(Unit::PolicedPort(port))),
     }
 }
