@@ -93,6 +93,7 @@ pub(crate) fn ping(to: IpAddr, ttl: u8) -> Packet {
 /// its source and its TTL.
 #[track_caller]
 fn check(network: &Network, to: IpAddr, ttl: u8, (port, source, left): (&str, IpAddr, u128)) {
+    assert_eq!(to.is_ipv4(), source.is_ipv4(), "addresses of one family");
     let packet = ping(to, ttl);
     let (field, source) = match source {
         IpAddr::V4(source) => (Symbol::Ip4Src, source.to_bits().into()),

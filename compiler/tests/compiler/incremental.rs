@@ -16,7 +16,7 @@ use crate::network::{Network, Switches, node_name, set};
 use crate::policies::police;
 
 /// One change: its kind, and three numbers that select the details.
-type Step = (u8, u8, u8, u8);
+pub(crate) type Step = (u8, u8, u8, u8);
 
 fn pick<T: Clone>(from: impl Iterator<Item = T>, number: u8) -> Option<T> {
     let all: Vec<T> = from.collect();
@@ -59,7 +59,7 @@ fn networks(number: u8) -> Vec<String> {
     }
 }
 
-fn apply(network: &mut Network, (what, a, b, c): Step) {
+pub(crate) fn apply(network: &mut Network, (what, a, b, c): Step) {
     let switch = pick(network.switches.keys().copied(), a);
     let router = pick(network.routers.keys().copied(), b);
     let port = pick(network.ports.keys().copied(), c);
@@ -689,7 +689,7 @@ fn step() -> impl Strategy<Value = (Step, bool, u8)> {
 
 /// Reduces the number of cases, because each is a long sequence of changes. PROPTEST_CASES raises
 /// it.
-fn fewer_cases() -> ProptestConfig {
+pub(crate) fn fewer_cases() -> ProptestConfig {
     let usual = ProptestConfig::default();
     ProptestConfig {
         cases: usual.cases / 4,

@@ -1,9 +1,11 @@
 //! Nodes that another controller keeps. This compiler only needs to know where their ports are.
 
+use proptest::prelude::*;
 use weft_compiler::{Compiler, Input, Options, Statistics};
 use weft_schema::keys;
 
 use crate::host_routes::{cluster, ipv4, ping};
+use crate::incremental::{Step, apply, fewer_cases};
 use crate::network::{Network, dump, node_name};
 
 #[test]
@@ -93,6 +95,32 @@ fn a_node_has_the_same_flows_whichever_other_nodes_its_controller_owns() {
         assert!(!share.compile().changed.contains_key(&n1));
     }
     assert_eq!(dump(&share, &n2), dump(&all, &n2));
+}
+
+proptest! {
+    #![proptest_config(fewer_cases())]
+
+    // Fails if a port gets a flow for other nodes that `stays_on_its_node` does not know of.
+    #[test]
+    fn a_share_of_the_nodes_has_the_same_flows_after_any_changes(steps in prop::collection::vec(any::<Step>(), 1..25)) {
+        let mut network = pods(3);
+        let mut compilers = [1, 3].map(|owned| compile_share(&network, owned).0);
+        for step in steps {
+            let before = network.clone();
+            apply(&mut network, step);
+            for compiler in &mut compilers {
+                network.changes_since(&before).into_iter().for_each(|it| compiler.apply(it));
+                compiler.compile();
+            }
+        }
+        for node in network.nodes.keys() {
+            if *node != node_name(1) {
+                compilers[0].apply(Input::Kept(node.clone(), true));
+                compilers[0].compile();
+            }
+            prop_assert_eq!(dump(&compilers[0], node), dump(&compilers[1], node));
+        }
+    }
 }
 
 #[test]
