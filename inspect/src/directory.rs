@@ -28,7 +28,7 @@ use weft_schema::internal::PortRow;
 use weft_schema::internal::held::LoadBalancer;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::internal::staged::is_staged;
-use weft_schema::internal::{AclRow, GroupRow};
+use weft_schema::internal::{AclRow, GroupRow, KeyedSet};
 use weft_schema::internal::{RowUpdate, SERVICE_NETWORKS};
 use weft_schema::keys;
 use weft_schema::nb;
@@ -44,7 +44,7 @@ type Rows<T> = FxHashMap<Uuid, Arc<T>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
-    pub(crate) ports: Rows<PortRow>,
+    pub(crate) ports: KeyedSet<Uuid, Arc<PortRow>>,
     pub(crate) switches: Rows<nb::LogicalSwitch>,
     pub(crate) routers: Rows<nb::LogicalRouter>,
     pub(crate) router_ports: Rows<nb::LogicalRouterPort>,
@@ -64,7 +64,7 @@ pub(crate) struct Directory {
     /// The MAC and the address of each forwarding group.
     pub(crate) forwarding: BTreeMap<Uuid, (Mac, IpAddr)>,
     /// The same rows as `ports`, by name.
-    by_name: FxHashMap<Arc<str>, Arc<PortRow>>,
+    by_name: KeyedSet<str, Arc<PortRow>>,
     pub(crate) bindings: FxHashMap<Arc<str>, Binding>,
     /// Tunnel addresses.
     pub(crate) node_addresses: BTreeMap<String, IpAddr>,
@@ -188,15 +188,20 @@ impl Directory {
         uuid: Uuid,
         new: Option<&Arc<PortRow>>,
     ) -> Option<(Arc<PortRow>, &'static str)> {
+        let old = match new {
+            Some(new) => self.ports.insert(Arc::clone(new)),
+            None => self.ports.remove(&uuid),
+        };
         // Another row may have taken the name in the same transaction.
-        if let Some(old) = self.ports.get(&uuid)
+        if let Some(old) = &old
             && self.port(&old.name).is_some_and(|named| named.uuid == uuid)
         {
             self.by_name.remove(old.name.as_str());
         }
-        self.by_name
-            .extend(new.map(|it| (it.name.shared(), Arc::clone(it))));
-        replace(&mut self.ports, uuid, new)
+        if let Some(new) = new {
+            self.by_name.insert(Arc::clone(new));
+        }
+        latest(old, new)
     }
 
     fn apply_port(
@@ -341,12 +346,22 @@ fn replace<T: PartialEq>(
     uuid: Uuid,
     new: Option<&Arc<T>>,
 ) -> Option<(Arc<T>, &'static str)> {
-    let Some(new) = new else {
-        return Some((rows.remove(&uuid)?, "removed"));
+    let old = match new {
+        Some(new) => rows.insert(uuid, Arc::clone(new)),
+        None => rows.remove(&uuid),
     };
-    match rows.insert(uuid, Arc::clone(new)) {
-        None => Some((Arc::clone(new), "added")),
-        Some(old) => (old != *new).then(|| (Arc::clone(new), CHANGED)),
+    latest(old, new)
+}
+
+/// Returns the result of [`replace`] for two versions of a row.
+fn latest<T: PartialEq>(
+    old: Option<Arc<T>>,
+    new: Option<&Arc<T>>,
+) -> Option<(Arc<T>, &'static str)> {
+    match (old, new) {
+        (old, None) => Some((old?, "removed")),
+        (None, Some(new)) => Some((Arc::clone(new), "added")),
+        (Some(old), Some(new)) => (old != *new).then(|| (Arc::clone(new), CHANGED)),
     }
 }
 

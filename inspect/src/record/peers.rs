@@ -16,7 +16,7 @@ use weft_compiler::internal::Update;
 use weft_compiler::{NodeName, Ofport};
 use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::requested_node;
-use weft_schema::internal::{RowUpdate, SmallMap, SmallSet, WORKLOAD};
+use weft_schema::internal::{HasKey, KeyedSet, RowUpdate, SmallMap, SmallSet, WORKLOAD};
 use weft_schema::{keys, service};
 
 use crate::connections::{End, EndKind};
@@ -43,13 +43,13 @@ pub(super) struct Peer {
 
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    present: FxHashMap<Uuid, Arc<Peer>>,
+    present: KeyedSet<Uuid, Arc<Peer>>,
     /// With those that linger.
-    by_name: FxHashMap<Arc<str>, Arc<Peer>>,
+    by_name: KeyedSet<str, Arc<Peer>>,
     /// By address, by the time at which the peer has left or [`PRESENT`], and by row.
     by_address: BTreeMap<(IpAddr, u64, Uuid), Arc<Peer>>,
     /// Names of ports, with those that linger.
-    by_ofport: FxHashMap<(NodeName, Ofport), Arc<str>>,
+    by_ofport: FxHashMap<NodeName, SmallMap<Ofport, Arc<str>>>,
     /// The time since which each port has an interface, by its name.
     bound_ms: FxHashMap<Arc<str>, u64>,
     /// The present ports that an earlier replica has found older than the record.
@@ -87,6 +87,18 @@ impl Peer {
     }
 }
 
+impl HasKey<Uuid> for Peer {
+    fn key(&self) -> &Uuid {
+        &self.row
+    }
+}
+
+impl HasKey<str> for Peer {
+    fn key(&self) -> &str {
+        &self.port
+    }
+}
+
 impl Peers {
     pub(super) fn apply_row(&mut self, change: &RowUpdate, now_ms: u64) {
         let RowUpdate::LogicalSwitchPort(uuid, row) = change else {
@@ -117,9 +129,10 @@ impl Peers {
                 let old = before.bindings.get(port);
                 let left = old.map(|it| (now_ms, Left::Interface(it.node.clone(), it.ofport)));
                 self.lingering.extend(left);
-                let place = new.as_ref().map(|it| (it.node.clone(), it.ofport));
-                self.by_ofport
-                    .extend(place.map(|it| (it, Arc::clone(port))));
+                if let Some(new) = new {
+                    let ports = self.by_ofport.entry(new.node.clone()).or_default();
+                    ports.insert(new.ofport, Arc::clone(port));
+                }
             }
             Update::Node(name, new) => {
                 if let Some(old) = before.node_addresses.get(name.as_str()) {
@@ -159,11 +172,15 @@ impl Peers {
                     }
                 }
                 Left::Interface(node, ofport) => {
-                    let place = (node, ofport);
-                    let port = self.by_ofport.get(&place);
-                    let binding = port.and_then(|it| directory.bindings.get(it));
-                    if binding.is_none_or(|it| (&it.node, it.ofport) != (&place.0, ofport)) {
-                        self.by_ofport.remove(&place);
+                    let Some(ports) = self.by_ofport.get_mut(&node) else {
+                        continue;
+                    };
+                    let binding = ports.get(&ofport).and_then(|it| directory.bindings.get(it));
+                    if binding.is_none_or(|it| (&it.node, it.ofport) != (&node, ofport)) {
+                        ports.remove(&ofport);
+                    }
+                    if ports.is_empty() {
+                        self.by_ofport.remove(&node);
                     }
                 }
             }
@@ -222,9 +239,8 @@ impl Peers {
         }
         let group = self.groups.entry(Arc::clone(&peer.group)).or_default();
         group.rows.insert(peer.row);
-        self.by_name
-            .insert(Arc::clone(&peer.port), Arc::clone(&peer));
-        self.present.insert(peer.row, peer);
+        self.by_name.insert(Arc::clone(&peer));
+        self.present.insert(peer);
     }
 
     fn remove(&mut self, peer: Arc<Peer>, now_ms: u64) {
@@ -261,8 +277,7 @@ impl Peers {
 
     /// The port that has, or lately had, an interface.
     pub(super) fn at(&self, node: &NodeName, ofport: Ofport) -> Option<&Arc<Peer>> {
-        self.by_name
-            .get(self.by_ofport.get(&(node.clone(), ofport))?)
+        self.by_name.get(self.by_ofport.get(node)?.get(&ofport)?)
     }
 
     /// The ports with an address in any network. The one that had it at `at_ms` comes first, and
@@ -316,7 +331,7 @@ impl Peers {
 
     /// Notes that the pod at a port had no connection until this time.
     pub(super) fn started_after(&mut self, (node, ofport): (&NodeName, Ofport), time_ms: u64) {
-        let port = self.by_ofport.get(&(node.clone(), ofport));
+        let port = self.by_ofport.get(node).and_then(|it| it.get(&ofport));
         if let Some(bound_ms) = port.and_then(|it| self.bound_ms.get_mut(it)) {
             *bound_ms = time_ms.saturating_add(1).max(*bound_ms);
         }
