@@ -12,7 +12,8 @@
 //! Invariant: a switch that has refused something on this connection keeps no markers.
 
 use std::borrow::Borrow;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Buf as _, BufMut as _};
 use openflow_rs::{Action, EncodedKey, Flow, Match};
@@ -23,6 +24,9 @@ use super::ledger::{ByKey, Keyed, Ledger};
 
 /// The digests of all parts: those of the flows, then those of the groups.
 pub(super) type Summary = [[Digest; PARTS]; 2];
+
+/// The digests in one marker.
+type Parts = [Digest; PARTS_EACH];
 
 /// Keeps a session's desired markers up to date.
 #[derive(Debug)]
@@ -38,8 +42,8 @@ pub(super) struct Markers {
     /// Fewest flows and groups of a switch with markers.
     pub(super) entries_min: usize,
     has_refused: bool,
-    /// The key of each desired marker, and the sum of its digests. Empty without markers.
-    wanted: Vec<(EncodedKey, Digest)>,
+    /// For each desired marker, the sum of its digests. Empty without markers.
+    wanted: Vec<Digest>,
 }
 
 impl Markers {
@@ -88,7 +92,10 @@ impl Markers {
         }
         let entries = flows.counts().desired + groups.counts().desired;
         if self.has_refused || entries < self.entries_min + self.wanted.len() {
-            return (self.wanted.drain(..)).for_each(|(key, _)| flows.want(&key, None));
+            for (number, _) in (0..).zip(self.wanted.drain(..)) {
+                flows.want(&EncodedKey::of(&encode(number, &[])).expect(IS_SHORT), None);
+            }
+            return;
         }
         let is_first = self.wanted.is_empty();
         if of_flows || is_first {
@@ -101,21 +108,30 @@ impl Markers {
 
     /// Sets the markers of one kind of entries, which are numbered from `first`.
     fn want(&mut self, first: usize, digests: &[Digest], flows: &mut Ledger<CompiledFlow>) {
-        for (number, parts) in (0..).skip(first).zip(digests.chunks(PARTS_EACH)) {
+        for (number, parts) in (0..).skip(first).zip(digests.as_chunks::<PARTS_EACH>().0) {
             let total = parts.iter().fold(Digest::default(), |all, it| all + *it);
-            let before = self.wanted.get_mut(usize::from(number));
-            if before.as_ref().is_some_and(|it| it.1 == total) {
-                continue;
+            match self.wanted.get_mut(usize::from(number)) {
+                Some(before) if *before == total => continue,
+                Some(before) => *before = total,
+                None => self.wanted.push(total),
             }
-            let marker = CompiledFlow::new(encode(number, parts)).expect("a marker is short");
-            let key = marker.key().clone();
-            flows.want(&key, Some(Arc::new(marker)));
-            match before {
-                Some(before) => *before = (key, total),
-                None => self.wanted.push((key, total)),
-            }
+            let marker = compile(number, parts);
+            flows.want(marker.key(), Some(Arc::clone(&marker)));
         }
     }
+}
+
+/// Returns a marker. Most describe only layers, and are the same on all switches. So a session
+/// shares the marker of the last one that has needed this number, if their digests are equal.
+fn compile(number: u16, parts: &Parts) -> Arc<CompiledFlow> {
+    static LATEST: Mutex<BTreeMap<u16, (Parts, Arc<CompiledFlow>)>> = Mutex::new(BTreeMap::new());
+    let latest = || LATEST.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, marker)) = latest().get(&number).filter(|it| it.0 == *parts) {
+        return Arc::clone(marker);
+    }
+    let marker = Arc::new(CompiledFlow::new(encode(number, parts)).expect(IS_SHORT));
+    latest().insert(number, (*parts, Arc::clone(&marker)));
+    marker
 }
 
 /// Returns whether a flow has the form of a marker.
@@ -181,5 +197,25 @@ pub(super) const COUNT: usize = 2 * PARTS / PARTS_EACH;
 const PARTS_EACH: usize = 16;
 /// Begins each note. With six bytes, the action needs no padding.
 const FORMAT: &[u8] = b"weft\0\x01";
+const IS_SHORT: &str = "a marker is short";
 /// A smaller switch lists everything in about a megabyte.
 const ENTRIES_MIN: usize = 5_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sessions_share_a_marker_only_if_their_digests_are_equal() {
+        // The sessions of other tests do not use this number.
+        let number = u16::MAX;
+        let digest = |count| Digest {
+            count,
+            ..Digest::default()
+        };
+        let [first, equal, other] = [1, 1, 2].map(|it| compile(number, &[digest(it); PARTS_EACH]));
+        assert!(Arc::ptr_eq(&first, &equal));
+        assert_eq!(other.key(), first.key());
+        assert_ne!(other, first);
+    }
+}
