@@ -17,7 +17,7 @@
 //! the controller writes itself (`up`, `sb_cfg`, …) are not passed to the compiler, since each
 //! acknowledgement would cause a compilation.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -26,8 +26,8 @@ use uuid::Uuid;
 use weft_ovsdb::{Datum, Event, Operation, Row, RowChange};
 use weft_schema::column::Value;
 use weft_schema::health_check::Endpoint;
-use weft_schema::internal::PortRow;
 use weft_schema::internal::live_migration::iface_ids;
+use weft_schema::internal::{HasKey, KeyedSet, PortRow};
 use weft_schema::internal::{RowUpdate, direct};
 use weft_schema::nb::{Connection, LogicalRouterPort, LogicalSwitch, NbGlobal, Ssl};
 use weft_schema::{Table, keys};
@@ -96,8 +96,8 @@ pub struct Northbound {
     /// Invalid rows, each with the reason.
     bad: BTreeMap<Uuid, String>,
     complaints: ProblemQueue<InvalidRow>,
-    ports: HashMap<Uuid, Port>,
-    port_names: HashMap<Arc<str>, Uuid>,
+    ports: KeyedSet<Uuid, Port>,
+    port_names: KeyedSet<str, Arc<PortRow>>,
     router_ports: BTreeMap<Uuid, Arc<LogicalRouterPort>>,
     router_port_names: BTreeMap<String, Uuid>,
     /// The networks in which packets need no tunnel (the *direct path*), by the router port that
@@ -130,6 +130,12 @@ struct Port {
     stored_up: Option<bool>,
     /// Value that `up` should have. `None` until the controller has decided.
     up: Option<bool>,
+}
+
+impl HasKey<Uuid> for Port {
+    fn key(&self) -> &Uuid {
+        &self.row.uuid
+    }
 }
 
 impl Northbound {
@@ -298,12 +304,12 @@ impl Northbound {
 
     /// Sets whether a port is up. [`Northbound::write_back`] writes it.
     pub fn set_up(&mut self, port: &str, up: bool) {
-        if let Some(uuid) = self.port_names.get(port)
-            && let Some(known) = self.ports.get_mut(uuid)
+        if let Some(uuid) = self.uuid_of(port)
+            && let Some(known) = self.ports.get_mut(&uuid)
         {
             known.up = Some(up);
             let stored = known.stored_up;
-            self.store_up(*uuid, stored);
+            self.store_up(uuid, stored);
             self.health_checks.touch(port);
             self.virtual_ports.touch(port);
         }
@@ -367,7 +373,8 @@ impl Northbound {
             operations.extend(wanted.update_from(global));
         }
         let is_down = |port: &str| {
-            let port = self.port_names.get(port).and_then(|it| self.ports.get(it));
+            let port = self.port_names.get(port);
+            let port = port.and_then(|it| self.ports.get(&it.uuid));
             port.is_none_or(|port| port.up == Some(false))
         };
         operations.extend(self.health_checks.write_back(is_down));
@@ -469,7 +476,7 @@ impl Northbound {
         self.apply_localnet(uuid, old.as_deref(), row.map(Arc::as_ref));
         if let Some(old) = &old {
             let renamed = row.is_none_or(|row| row.name != old.name);
-            if renamed && self.port_names.get(old.name.as_str()) == Some(&uuid) {
+            if renamed && self.uuid_of(&old.name) == Some(uuid) {
                 let name = old.name.shared();
                 self.port_names.remove(&name);
                 self.health_checks.touch(&name);
@@ -482,7 +489,7 @@ impl Northbound {
         }
         if let Some(row) = row {
             let name = row.name.shared();
-            self.port_names.insert(name.clone(), uuid);
+            self.port_names.insert(Arc::clone(row));
             self.health_checks.touch(&name);
             self.virtual_ports.touch(&name);
             if row.kind == "virtual" && row.up == Some(true) {
@@ -501,7 +508,7 @@ impl Northbound {
                     _ => up,
                 },
             };
-            self.ports.insert(uuid, port);
+            self.ports.insert(port);
         }
         if old.iter().chain(row).any(|row| row.kind == ROUTER) {
             self.answers_of_ports(self.siblings(uuid), update);
@@ -523,7 +530,11 @@ impl Northbound {
     }
 
     fn named(&self, port: &str) -> Option<&Port> {
-        self.ports.get(self.port_names.get(port)?)
+        self.ports.get(&self.uuid_of(port)?)
+    }
+
+    fn uuid_of(&self, port: &str) -> Option<Uuid> {
+        Some(self.port_names.get(port)?.uuid)
     }
 
     fn port(&self, uuid: &Uuid) -> Option<&PortRow> {
@@ -538,7 +549,7 @@ impl Northbound {
         let localnets = Arc::make_mut(&mut self.localnets);
         // Not if another row has taken over the name.
         if let Some((name, _)) = old
-            && self.port_names.get(&name) == Some(&uuid)
+            && self.port_names.get(&name).is_some_and(|it| it.uuid == uuid)
         {
             localnets.remove(&name);
         }

@@ -30,7 +30,7 @@ use weft_compiler::{Binding, NodeName, Ofport};
 use weft_schema::internal::live_migration::requested_nodes;
 
 use crate::maps::SetOrRemove as _;
-use crate::visits::CountedMap;
+use crate::visits::{CountedMap, CountedRows};
 
 use aliases::Aliases;
 
@@ -176,7 +176,7 @@ pub struct Ports {
     /// Every name that has terms or claims.
     table: CountedMap<Arc<str>, Entry>,
     /// The port that each interface of a node claims.
-    nodes: HashMap<NodeName, CountedMap<Uuid, Arc<str>>>,
+    nodes: HashMap<NodeName, CountedRows<Arc<str>>>,
     aliases: Aliases,
     targets: HashMap<Arc<str>, Arc<Bound>>,
     /// The changes of `targets` since [`Ports::take_targets`].
@@ -250,13 +250,13 @@ impl Ports {
         claim: Option<Claim>,
     ) -> Option<Claim> {
         let ports = self.nodes.entry(node.clone()).or_default();
-        let before = ports.remove(&row).and_then(|port| {
+        let named = claim.as_ref().map(|it| it.iface_id.clone());
+        let before = ports.set(row, named).and_then(|port| {
             let before = self.table.get_mut(&port)?.remove(node, &row);
             self.changed.insert(port);
             before
         });
         if let Some(claim) = claim {
-            ports.insert(row, claim.iface_id.clone());
             self.changed.insert(claim.iface_id.clone());
             let entry = self.table.get_or_default(claim.iface_id.clone());
             entry.insert(node, row, claim);
@@ -278,7 +278,7 @@ impl Ports {
     }
 
     fn rows_of(&self, node: &NodeName) -> Vec<Uuid> {
-        let rows = self.nodes.get(node).into_iter().flat_map(CountedMap::keys);
+        let rows = self.nodes.get(node).into_iter().flat_map(CountedRows::keys);
         rows.copied().collect()
     }
 

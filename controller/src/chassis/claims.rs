@@ -24,14 +24,13 @@ use weft_schema::keys;
 use super::answer::{self, Answer, Kept, Written};
 use super::ofport;
 use crate::ports::{Claim, ClaimChanges};
-use crate::visits::CountedMap;
+use crate::visits::CountedRows;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Claims {
-    /// Boxed, because a hash table leaves much room unused.
-    claimants: CountedMap<Uuid, Box<Claimant>>,
-    answers: CountedMap<Uuid, Kept>,
+    claimants: CountedRows<Claimant>,
+    answers: CountedRows<Kept>,
     /// Interfaces that may have another claim now, each with the claim that was last reported.
     dirty: BTreeMap<Uuid, Option<Claim>>,
     /// Interfaces that may lack a part of their answer.
@@ -66,29 +65,27 @@ impl Claims {
     /// Takes the new row of an interface. `None`: it was deleted.
     pub(super) fn set_interface(&mut self, row: Uuid, interface: Option<&AnyInterface>) {
         self.mark(row);
-        let before = self.claimants.remove(&row);
-        if let Some(claimant) = interface.and_then(|it| Claimant::of(it, before.as_deref())) {
-            self.claimants.insert(row, Box::new(claimant));
-            self.unverified.extend(self.answers.get(&row).map(|_| row));
+        let claimant = interface.and_then(|it| Claimant::of(it, self.claimants.get(&row)));
+        if claimant.is_some() && self.answers.get(&row).is_some() {
+            self.unverified.insert(row);
         }
+        self.claimants.set(row, claimant);
     }
 
     /// Forgets all interfaces, because all rows follow. Their answers stay.
     pub(super) fn forget_interfaces(&mut self) {
         self.mark_all();
-        self.claimants = CountedMap::default();
+        self.claimants = CountedRows::default();
     }
 
     /// Sets the answer of an interface. `None`: nothing more is written to it.
     pub(super) fn set_answer(&mut self, row: Uuid, answer: Option<Answer>) {
         self.mark(row);
-        if let Some(answer) = answer {
-            self.answers.insert(row, Kept::of(&answer));
-            self.unverified.insert(row);
-        } else {
-            self.answers.remove(&row);
-            self.unverified.remove(&row);
-        }
+        self.answers.set(row, answer.as_ref().map(Kept::of));
+        match answer {
+            Some(_) => self.unverified.insert(row),
+            None => self.unverified.remove(&row),
+        };
     }
 
     /// Makes an interface dirty. Must be called before its claim changes.
@@ -159,7 +156,7 @@ impl Claims {
             let operation = claimant.and_then(|it| answer::operation(*row, &it.written, answer));
             // The cluster does not take a refusal back.
             if operation.is_none() && answer.is_refusal() {
-                self.answers.remove(row);
+                self.answers.set(*row, None);
             }
             operation.map(|it| operations.push(it)).is_some()
         });

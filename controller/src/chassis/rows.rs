@@ -26,7 +26,7 @@ use super::PROBLEM_MAX;
 use super::claims::Claims;
 use super::link::Links;
 use crate::maps::SetOrRemove as _;
-use crate::visits::CountedMap;
+use crate::visits::CountedRows;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -49,9 +49,9 @@ pub(super) struct Rows {
     /// The ports of the integration bridge that `attached` includes, sorted.
     integrated: Arc<[Uuid]>,
     /// The interfaces of every port.
-    interfaces_of: CountedMap<Uuid, Box<[Uuid]>>,
+    interfaces_of: CountedRows<Box<[Uuid]>>,
     /// Interfaces of the integration bridge, each with the number of its ports that list it.
-    attached: CountedMap<Uuid, u32>,
+    attached: CountedRows<u32>,
     links: Links,
 }
 
@@ -185,10 +185,8 @@ impl Rows {
         if is_integrated {
             self.count_interfaces(&uuid, -1, claims);
         }
-        match port {
-            Some(port) => (self.interfaces_of).insert(uuid, port.interfaces.as_slice().into()),
-            None => self.interfaces_of.remove(&uuid),
-        };
+        let interfaces = port.map(|it| it.interfaces.as_slice().into());
+        self.interfaces_of.set(uuid, interfaces);
         if is_integrated {
             self.count_interfaces(&uuid, 1, claims);
         }
@@ -197,10 +195,10 @@ impl Rows {
     /// Adds the interfaces of a port to the attached ones (1), or removes them (-1).
     fn count_interfaces(&mut self, port: &Uuid, step: i32, claims: &mut Claims) {
         for interface in self.interfaces_of.get(port).into_iter().flatten() {
-            let ports = self.attached.get_or_default(*interface);
+            let ports = self.attached.get_or_insert(*interface, 0);
             *ports = ports.saturating_add_signed(step);
             if *ports == 0 {
-                self.attached.remove(interface);
+                self.attached.set(*interface, None);
             }
             claims.mark(*interface);
         }

@@ -14,6 +14,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use weft_compiler::NodeName;
+use weft_schema::internal::SmallSet;
 
 use crate::ports::Bound;
 use crate::visits::visit;
@@ -60,7 +61,7 @@ pub(super) enum Stage {
 /// The ports of one node.
 #[derive(Debug, Default)]
 struct NodePorts {
-    all: BTreeSet<Arc<str>>,
+    all: SmallSet<Arc<str>>,
     /// Ports in [`Stage::Bound`].
     uncompiled: BTreeSet<Arc<str>>,
     /// Ports in [`Stage::Compiled`], by the generation that they wait for.
@@ -114,7 +115,11 @@ impl BoundPorts {
 
     /// Returns the ports of a node.
     pub(super) fn on_node(&self, node: &NodeName) -> impl Iterator<Item = (&Arc<str>, &BoundPort)> {
-        let names = self.nodes.get(node).into_iter().flat_map(|node| &node.all);
+        let names = self
+            .nodes
+            .get(node)
+            .into_iter()
+            .flat_map(|it| it.all.iter());
         names.filter_map(|name| Some((name, self.get(name)?)))
     }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 use weft_compiler::internal::{Update, Uplinks};
 use weft_compiler::{Node, NodeName, Ofport};
+use weft_schema::internal::SmallMap;
 use weft_untrusted::Allowance;
 
 use crate::chassis::{Facts, Offer, Readiness};
@@ -61,7 +62,7 @@ pub(super) struct Member {
     /// acknowledged.
     pub(super) refused: BTreeSet<Arc<str>>,
     /// Hashes of the answers that it has got, by interface.
-    pub(super) answers: BTreeMap<Uuid, u64>,
+    pub(super) answers: SmallMap<Uuid, u64>,
     /// Log lines about refused claims of the node, and about its identity.
     pub(super) lines: Allowance,
     /// Log lines about ports that were bound to the node or released.
@@ -195,7 +196,7 @@ impl Cluster {
         let refused = std::mem::take(&mut member.refused);
         member.link = Link::Down;
         member.attempts = Attempts::default();
-        member.answers.clear();
+        member.answers = SmallMap::default();
         effects.push(ClusterEffect::Stop(name.clone()));
         effects.push(ClusterEffect::Start(name.clone(), member.spec.clone()));
         let its = self.bound.on_node(name).chain(self.targets.on_node(name));
@@ -419,7 +420,7 @@ impl Member {
             wanted: 0,
             acknowledged: 0,
             refused: BTreeSet::new(),
-            answers: BTreeMap::new(),
+            answers: SmallMap::default(),
             lines: Allowance::of_log_lines(),
             binding_lines: Allowance::new(BINDING_LINES, Duration::from_secs(60)),
         }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::{NodeName, Ofport};
+use weft_schema::internal::SmallMap;
 
 use super::Cluster;
 use crate::ports::Bound;
@@ -30,15 +31,15 @@ pub(super) struct Zones {
 /// Owners of the zones of one node.
 #[derive(Debug, Default)]
 struct Holders {
-    by_zone: BTreeMap<Ofport, Holder>,
+    by_zone: SmallMap<Ofport, Holder>,
     /// Number of zones that each interface owns.
-    zones: BTreeMap<Uuid, usize>,
+    zones: SmallMap<Uuid, u32>,
 }
 
 impl Holders {
     /// Replaces the owner of a zone, and returns the one before.
     fn replace(&mut self, zone: Ofport, holder: Holder) -> Option<Holder> {
-        let zones = self.zones.entry(holder.0).or_default();
+        let zones = self.zones.get_or_insert(holder.0, 0);
         *zones = zones.saturating_add(1);
         let before = self.by_zone.insert(zone, holder);
         if let Some((row, _)) = &before
@@ -91,7 +92,7 @@ impl Zones {
             } = arrival;
             let holders = self.holders.entry(node.clone()).or_default();
             // The connections of an interface that had another number are in that number's zone.
-            let has_moved = holders.zones.contains_key(&holder.0);
+            let has_moved = holders.zones.contains(&holder.0);
             let keeps = match holders.replace(ofport, holder.clone()) {
                 Some(before) => before == holder,
                 None => was_installed && !has_moved,

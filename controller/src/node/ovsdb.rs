@@ -40,7 +40,7 @@ pub(super) struct Task {
     probe: Duration,
     track: Option<Track>,
     /// First line of the recording, until it is written.
-    began: Option<recording::OvsdbEvent>,
+    began: Option<Box<recording::OvsdbEvent>>,
     /// This field and the next three have the last report of their kind. `None` before the first,
     /// which replaces that of an earlier task.
     uplinks: Option<Option<Uplinks>>,
@@ -62,7 +62,7 @@ impl Task {
         Task {
             remote,
             tls: settings.tls,
-            began: Some(recording::began(&configuration)),
+            began: Some(Box::new(recording::began(&configuration))),
             track: settings.track,
             probe: settings.probe,
             chassis: Chassis::new(configuration),
@@ -96,7 +96,7 @@ impl Task {
         };
         let connection = Connection::connect(self.remote.clone(), DATABASE, options);
         if let Some(began) = self.began.take() {
-            self.record(began).await;
+            self.record(*began).await;
         }
         let remote = self.remote.clone();
         tokio::select! {
