@@ -43,11 +43,11 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [2_340, 152]),
+        ("northd", [2_780, 152]),
         ("rows", [915, 47]),
-        ("observer", [595, 10]),
-        ("compiler", [6_640, 308]),
-        ("ledgers", [650, 1]),
+        ("observer", [860, 10]),
+        ("compiler", [5_820, 308]),
+        ("ledgers", [450, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
     let [small, large] = [NAMESPACES, 2 * NAMESPACES].map(costs);
@@ -200,8 +200,9 @@ fn fill(flows: &[Arc<CompiledFlow>]) -> Ledger<CompiledFlow> {
 const ALONE: &str = "WEFT_TEST_ALONE";
 /// Most keys that a node hides in all its layers together.
 const HIDDEN_MAX: usize = 30;
-/// Namespaces of the smaller cluster.
-const NAMESPACES: usize = 8;
+/// Namespaces of the smaller cluster. With 8, the ports of pods and hosts would need a hash table of
+/// the same size as in the larger one, and no such table would be counted.
+const NAMESPACES: usize = 7;
 /// Pods of each namespace, and nodes.
 const PODS: usize = 100;
 /// Applications of each namespace.
