@@ -200,8 +200,8 @@ fn fill(flows: &[Arc<CompiledFlow>]) -> Ledger<CompiledFlow> {
 const ALONE: &str = "WEFT_TEST_ALONE";
 /// Most keys that a node hides in all its layers together.
 const HIDDEN_MAX: usize = 30;
-/// Namespaces of the smaller cluster. With 8, the ports of pods and hosts would need a hash table of
-/// the same size as in the larger one, and no such table would be counted.
+/// Namespaces of the smaller cluster. With 8, the ports of pods and hosts would need a hash table
+/// of the same size as in the larger one, and no such table would be counted.
 const NAMESPACES: usize = 7;
 /// Pods of each namespace, and nodes.
 const PODS: usize = 100;
