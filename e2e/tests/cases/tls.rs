@@ -114,6 +114,9 @@ async fn change_certificates(setting: Setting) -> anyhow::Result<()> {
         // The controller ends a session of the old CA when it is next used. This closes the others.
         for text in [
             // The controller ends such a session abruptly, which the node logs in several ways.
+            // The first two follow if the node still answers a request.
+            "SSL_write: system error (Broken pipe)",
+            "connection dropped (Broken pipe)",
             "Connection reset by peer",
             "unexpected eof while reading",
             "Input/output error",
