@@ -94,12 +94,13 @@ impl Directory {
             .find(|it| it.address == address)?
             .inside;
         let ports = self.ports.values().map(AsRef::as_ref);
-        let mut ports = ports.filter(|it| ips_of(it).contains(&inside));
-        ports.find(|port| {
+        let ports = ports.filter(|it| ips_of(it).contains(&inside));
+        let ports = ports.filter(|port| {
             self.floating_to(port)
                 .iter()
                 .any(|it| it.address == address)
-        })
+        });
+        ports.min_by_key(|it| &it.name)
     }
 
     /// The router port with an address.
@@ -121,8 +122,9 @@ impl Directory {
 
     /// The switch that a router port is joined to.
     pub(crate) fn switch_at(&self, port: &LogicalRouterPort) -> Option<&LogicalSwitch> {
-        let mut ports = self.ports.values();
-        self.switch_of(ports.find(|it| it.options.get(keys::ROUTER_PORT) == Some(&port.name))?)
+        let ports = self.ports.values();
+        let peers = ports.filter(|it| it.options.get(keys::ROUTER_PORT) == Some(&port.name));
+        self.switch_of(peers.min_by_key(|it| &it.name)?)
     }
 
     pub(crate) fn nats_of(&self, router: &LogicalRouter) -> impl Iterator<Item = &Nat> {

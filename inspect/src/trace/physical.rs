@@ -68,9 +68,11 @@ pub(super) fn arrival<'a>(
         })?;
         at(switch, node, mac)
     };
-    let mut ports = directory.ports.values().map(AsRef::as_ref);
+    let ports = directory.ports.values();
+    let found = ports.filter_map(|port| Some((&port.name, at_port(port)?)));
+    let first = found.min_by_key(|it| it.0).map(|it| it.1);
     let mut router_ports = directory.router_ports.values().map(AsRef::as_ref);
-    (ports.find_map(at_port)).or_else(|| router_ports.find_map(at_router))
+    first.or_else(|| router_ports.find_map(at_router))
 }
 
 /// Returns whether a `NAT` row or a load balancer of a router has an outside address.
