@@ -2,15 +2,14 @@
 //!
 //! A map would store each key again. That triples the size of an entry if the value is a pointer.
 //!
-//! Must not: hold keys that a node chooses. The hash is fast, and no defence against collisions.
+//! Must not: use a predictable hash. Users choose the names of pods, and clients choose UUIDs.
 
-use std::hash::{BuildHasher as _, Hash};
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::marker::PhantomData;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
-use rustc_hash::FxBuildHasher;
 
 /// A value that contains a key of the type `K`.
 pub trait HasKey<K: ?Sized> {
@@ -20,17 +19,23 @@ pub trait HasKey<K: ?Sized> {
 
 /// See the [module](self).
 #[derive(Debug)]
-pub struct KeyedSet<K: ?Sized, V>(HashTable<V>, PhantomData<fn(&K)>);
+pub struct KeyedSet<K: ?Sized, V> {
+    table: HashTable<V>,
+    hasher: RandomState,
+    key: PhantomData<fn(&K)>,
+}
 
 impl<K: ?Sized + Eq + Hash, V: HasKey<K>> KeyedSet<K, V> {
     /// Returns the value with a key.
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.0.find(hash_of(key), |it| it.key() == key)
+        self.table
+            .find(self.hasher.hash_one(key), |it| it.key() == key)
     }
 
     /// Like [`KeyedSet::get`], to change the value. Its key must stay.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.0.find_mut(hash_of(key), |it| it.key() == key)
+        let hash = self.hasher.hash_one(key);
+        self.table.find_mut(hash, |it| it.key() == key)
     }
 
     /// Returns whether a value has this key.
@@ -40,8 +45,9 @@ impl<K: ?Sized + Eq + Hash, V: HasKey<K>> KeyedSet<K, V> {
 
     /// Adds a value, and returns the one that had its key.
     pub fn insert(&mut self, value: V) -> Option<V> {
-        let (key, rehash) = (value.key(), |it: &V| hash_of(it.key()));
-        match self.0.entry(hash_of(key), |it| it.key() == key, rehash) {
+        let hash_of = |it: &V| self.hasher.hash_one(it.key());
+        let is_same = |it: &V| it.key() == value.key();
+        match self.table.entry(hash_of(&value), is_same, hash_of) {
             Entry::Occupied(known) => Some(std::mem::replace(known.into_mut(), value)),
             Entry::Vacant(place) => {
                 place.insert(value);
@@ -52,19 +58,24 @@ impl<K: ?Sized + Eq + Hash, V: HasKey<K>> KeyedSet<K, V> {
 
     /// Removes and returns the value with a key.
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        let known = self.0.find_entry(hash_of(key), |it| it.key() == key);
+        let hash = self.hasher.hash_one(key);
+        let known = self.table.find_entry(hash, |it| it.key() == key);
         Some(known.ok()?.remove().0)
     }
 
-    /// The values, in no particular order.
+    /// The values, in an order that differs with each run.
     pub fn values(&self) -> impl ExactSizeIterator<Item = &V> + Clone {
-        self.0.iter()
+        self.table.iter()
     }
 }
 
 impl<K: ?Sized, V> Default for KeyedSet<K, V> {
     fn default() -> Self {
-        KeyedSet(HashTable::new(), PhantomData)
+        KeyedSet {
+            table: HashTable::new(),
+            hasher: RandomState::new(),
+            key: PhantomData,
+        }
     }
 }
 
@@ -72,10 +83,6 @@ impl<K: ?Sized, T: HasKey<K>> HasKey<K> for Arc<T> {
     fn key(&self) -> &K {
         T::key(self)
     }
-}
-
-fn hash_of(key: &(impl Hash + ?Sized)) -> u64 {
-    FxBuildHasher.hash_one(key)
 }
 
 #[cfg(test)]
