@@ -111,6 +111,8 @@ pub struct Cluster {
     writing: Writing,
     ports: Ports,
     members: CountedMap<NodeName, Member>,
+    /// Nodes of other controllers whose flows are compiled, because this one may soon own them.
+    inheritance: BTreeSet<NodeName>,
     start: Start,
     compilations: Compilations,
     goals: Goals,
@@ -161,6 +163,7 @@ impl Cluster {
             }
             ClusterEvent::Written(outcome) => self.written(outcome, now.instant),
             ClusterEvent::Nodes(nodes) => self.set_nodes(nodes, now.instant, &mut effects),
+            ClusterEvent::Inheritance(names) => self.set_inheritance(names),
             ClusterEvent::Restart => self.restart_own_sessions(now.instant, &mut effects),
             ClusterEvent::Attempt(node, attempt) => {
                 self.note_attempt(&node, attempt);

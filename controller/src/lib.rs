@@ -104,6 +104,9 @@ pub struct Config {
     /// compiles their flows. `None`: it is never paused.
     #[doc(hidden)]
     pub paused: Option<watch::Receiver<bool>>,
+    /// Nodes of other controllers that this one may soon take over. It compiles their flows.
+    #[doc(hidden)]
+    pub inheritance: Option<watch::Receiver<std::collections::BTreeSet<weft_compiler::NodeName>>>,
     /// Receives the live nodes of the addresses that BGP can announce, from the first compilation
     /// on.
     #[doc(hidden)]
@@ -137,6 +140,7 @@ impl Config {
             northbound_ready: None,
             others: None,
             paused: None,
+            inheritance: None,
             next_hops: None,
             southbound: None,
             probe: PROBE,

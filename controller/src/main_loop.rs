@@ -71,6 +71,7 @@ enum Wake {
     /// The latest `nb_cfg` that the nodes of all other controllers have acknowledged.
     Others(i64),
     Paused(bool),
+    Inheritance(BTreeSet<NodeName>),
     Errand(Errand),
     Deadline,
     Cancelled,
@@ -84,6 +85,7 @@ struct Sources {
     ready: Option<BoxFuture<'static, ()>>,
     others: Option<watch::Receiver<i64>>,
     paused: watch::Receiver<bool>,
+    inheritance: watch::Receiver<BTreeSet<NodeName>>,
     requests: mpsc::Receiver<Errand>,
 }
 
@@ -131,6 +133,8 @@ pub(crate) async fn run(
         ready: ready.map(|ready| wait_until_filled(ready, northbound.clone()).boxed()),
         others: config.others.as_ref().map(|others| others.theirs.clone()),
         paused: (config.paused.clone()).unwrap_or_else(|| watch::channel(false).1),
+        inheritance: (config.inheritance.clone())
+            .unwrap_or_else(|| watch::channel(BTreeSet::new()).1),
         requests,
     };
     let mut main = Main::new(&config, northbound, status, recorder);
@@ -329,6 +333,7 @@ impl Main {
                 }
                 Wake::Others(reached) => self.handle(ClusterEvent::Others(reached)),
                 Wake::Paused(is_paused) => self.pause(is_paused, &mut sources.nodes),
+                Wake::Inheritance(names) => self.prepare(names, &mut sources.nodes),
                 Wake::Deadline => self.handle(ClusterEvent::Tick),
             }
             self.take_written(&mut sources.monitor);
@@ -349,6 +354,7 @@ impl Main {
             ready,
             others,
             paused,
+            inheritance,
             requests,
         } = sources;
         let deadlines = [
@@ -368,6 +374,7 @@ impl Main {
                 // The sender is dropped only at shutdown.
                 Err(_) => Wake::Cancelled,
             },
+            Ok(()) = inheritance.changed() => Wake::Inheritance(inheritance.borrow_and_update().clone()),
             Ok(()) = paused.changed() => Wake::Paused(*paused.borrow_and_update()),
             report = self.incoming.recv() => match report {
                 Some(report) => Wake::Node(report),
@@ -445,6 +452,15 @@ impl Main {
         self.handle(ClusterEvent::Nodes(nodes));
         self.is_paused = is_paused;
         self.handle(ClusterEvent::Restart);
+    }
+
+    fn prepare(&mut self, inheritance: BTreeSet<NodeName>, nodes: &mut watch::Receiver<Nodes>) {
+        // The takeover comes first. Otherwise the flows that were compiled for it would be dropped.
+        if nodes.has_changed().unwrap_or(false) {
+            let nodes = nodes.borrow_and_update().clone();
+            self.handle(ClusterEvent::Nodes(nodes));
+        }
+        self.handle(ClusterEvent::Inheritance(inheritance));
     }
 
     fn execute(&mut self, effects: Vec<ClusterEffect>) {

@@ -24,7 +24,8 @@
 //! the replicas exchange these numbers through their Leases.
 //!
 //! The clocks of the replicas need not agree. A Lease has expired when this replica has seen no
-//! change of it for `LEASE_DURATION`.
+//! change of it for `LEASE_DURATION`. Around that moment, rounds follow each other quickly. Some
+//! seconds earlier its replica is *overdue*, so that the others can prepare for its nodes.
 //!
 //! The election *stands still* if the Leases can be read and all have expired. An admission webhook
 //! causes that while it is down, and it may need weft's network to return. So the replicas then
@@ -94,6 +95,8 @@ pub struct Candidate {
     leases: Api<coordination::Lease>,
     /// Name of this replica: the name of its pod.
     own: String,
+    /// The other replicas that are overdue.
+    overdue: watch::Sender<BTreeSet<String>>,
 }
 
 /// The latest `nb_cfg` that all nodes have acknowledged. Each replica knows it for the nodes that
@@ -120,6 +123,14 @@ struct Observed {
     version: String,
     /// Time at which this version was first seen.
     since: Instant,
+    /// Number of rounds since then in which this replica has renewed its own Lease.
+    rounds: u32,
+}
+
+impl Observed {
+    fn age(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.since)
+    }
 }
 
 impl Candidate {
@@ -129,6 +140,7 @@ impl Candidate {
         Self {
             leases: Api::namespaced(client.clone(), namespace),
             own,
+            overdue: watch::Sender::default(),
         }
     }
 
@@ -176,6 +188,7 @@ impl Candidate {
                 () = cancel.cancelled() => break,
                 round = round => round,
             };
+            let is_hurried = matches!(round, Ok(Ok(_))) && is_any_expiring(&observed, requested);
             match round {
                 Ok(Ok(now)) if known.leads && !now.leads => return Err(LeaseError::Lost),
                 // A new leader has taken the Lease, and has not listed the replicas yet.
@@ -190,6 +203,7 @@ impl Candidate {
                     };
                     let sender = &acknowledged.theirs;
                     sender.send_if_modified(|last| std::mem::replace(last, theirs) != theirs);
+                    let overdue = overdue(&now, &observed, requested);
                     if standing.send_if_modified(|last| std::mem::replace(last, now.clone()) != now)
                     {
                         info!(
@@ -199,6 +213,10 @@ impl Candidate {
                             replicas = ?now.replicas,
                             "the replicas or the leader changed"
                         );
+                    }
+                    // After the list. Otherwise the preparations would end before the takeover.
+                    if *self.overdue.borrow() != overdue {
+                        self.overdue.send_replace(overdue);
                     }
                 }
                 Ok(Err(error)) if renewed.is_none_or(|it| it.elapsed() < RENEW_DEADLINE) => {
@@ -212,7 +230,7 @@ impl Candidate {
             }
             tokio::select! {
                 () = cancel.cancelled() => break,
-                () = sleep(RETRY_PERIOD) => {}
+                () = sleep(if is_hurried { HURRIED_PERIOD } else { RETRY_PERIOD }) => {}
             }
         }
         // Without this, the other replicas would wait until the Leases expire.
@@ -281,6 +299,9 @@ impl Candidate {
                 .for_each(|it| it.since = Instant::now());
         }
         *written = is_renewed.then_some(now).or(*written);
+        for lease in observed.values_mut().filter(|_| is_renewed) {
+            lease.rounds = lease.rounds.saturating_add(1);
+        }
         let before = leader.as_ref().map(membership).unwrap_or_default();
         if !may_take(observed.get(NAME), &self.own, now) {
             let holder = observed.get(NAME).map(|leader| leader.holder.clone());
@@ -349,10 +370,7 @@ impl Candidate {
             leads: observed.get(NAME)?.holder == self.own,
             ..membership(leader?)
         };
-        let mut all = observed
-            .iter()
-            .filter(|it| it.0 == NAME || it.0.starts_with(REPLICA));
-        let stands_still = all.all(|it| has_expired(Some(it.1), now));
+        let stands_still = of_replicas(observed).all(|it| has_expired(Some(it), now));
         (stands_still && standing.replicas.contains(&self.own)).then_some(standing)
     }
 
@@ -400,6 +418,12 @@ impl Candidate {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Follows the other replicas that have missed several renewals of their Leases.
+#[must_use]
+pub fn overdue_replicas(candidate: &Candidate) -> watch::Receiver<BTreeSet<String>> {
+    candidate.overdue.subscribe()
 }
 
 /// Reports a write that has failed during a standstill, and returns the role.
@@ -489,6 +513,7 @@ fn observe(
             holder: holder.unwrap_or_default(),
             version,
             since: now,
+            rounds: 0,
         };
         // The leader's Lease has no number.
         if known.is_none() && name.starts_with(REPLICA) && !has_own_format(&latest) {
@@ -508,7 +533,35 @@ fn has_own_format(lease: &Observed) -> bool {
 }
 
 fn has_expired(lease: Option<&Observed>, now: Instant) -> bool {
-    lease.is_none_or(|lease| now.saturating_duration_since(lease.since) >= LEASE_DURATION)
+    lease.is_none_or(|lease| lease.age(now) >= LEASE_DURATION)
+}
+
+/// Returns the Leases of the replicas and of their leader. The namespace may have others.
+fn of_replicas(observed: &BTreeMap<String, Observed>) -> impl Iterator<Item = &Observed> {
+    let own = observed.iter();
+    let own = own.filter(|it| it.0 == NAME || it.0.starts_with(REPLICA));
+    own.map(|it| it.1)
+}
+
+/// Returns whether a Lease expires about now. Another replica may have seen its last renewal up to
+/// a round earlier or later.
+fn is_any_expiring(observed: &BTreeMap<String, Observed>, now: Instant) -> bool {
+    of_replicas(observed).any(|it| it.age(now).abs_diff(LEASE_DURATION) <= RETRY_PERIOD)
+}
+
+/// Returns the replicas that have missed several renewals. It also counts rounds, so that an API
+/// server that was away makes none overdue.
+fn overdue(
+    standing: &Standing,
+    observed: &BTreeMap<String, Observed>,
+    now: Instant,
+) -> BTreeSet<String> {
+    let is_overdue = |replica: &&String| {
+        let lease = observed.get(&replica_lease(replica));
+        lease.is_some_and(|it| it.rounds >= OVERDUE_ROUNDS && it.age(now) >= OVERDUE)
+    };
+    let replicas = standing.replicas.iter();
+    replicas.filter(is_overdue).cloned().collect()
 }
 
 /// Returns whether this replica may take a Lease: it holds it already, no replica holds it, or it
@@ -535,6 +588,11 @@ const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 const STANDSTILL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two rounds.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
+/// The same while a Lease expires.
+const HURRIED_PERIOD: Duration = Duration::from_millis(250);
+/// A replica is overdue if its Lease has not changed for this long, and in [`OVERDUE_ROUNDS`].
+const OVERDUE: Duration = Duration::from_secs(5);
+const OVERDUE_ROUNDS: u32 = 4;
 /// Longest delay of a replica's end for the release of its Leases.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -41,6 +41,7 @@ pub mod internal {
     pub use crate::configuration::InForce;
     pub use crate::configuration::defaults::{complete, in_force, pod_subnet, unknown_keys};
     pub use crate::egress::{EgressHolders, write_egress_status};
+    pub use crate::lease::overdue_replicas;
     pub use crate::password::read_password;
     pub use crate::setup::{SetupReplica, run_setup_in};
     pub use crate::stranded::stranded_pods;

@@ -9,6 +9,8 @@
 //! the databases of the others. The *term* is a number that grows whenever the list of replicas
 //! changes. A node refuses a replica with an earlier term.
 
+use std::collections::BTreeSet;
+
 use weft_compiler::NodeName;
 use weft_controller::nodes::{Nodes, Shares};
 use weft_operator::Standing;
@@ -40,6 +42,25 @@ impl NodeAssignment {
         self.shares.divide(standing.term, &mut nodes, is_ours);
         nodes
     }
+
+    /// Returns the nodes that this replica gets if the `overdue` replicas lose theirs.
+    pub(crate) fn inheritance(
+        &self,
+        standing: &Standing,
+        overdue: &BTreeSet<String>,
+        assigned: &Nodes,
+    ) -> BTreeSet<NodeName> {
+        if overdue.is_empty() {
+            return BTreeSet::new();
+        }
+        let next = Standing {
+            replicas: standing.replicas.difference(overdue).cloned().collect(),
+            ..Standing::default()
+        };
+        let of_others = assigned.iter().filter(|(_, node)| !node.charge.is_ours());
+        let is_ours = |node: &&NodeName| next.keeper(node.as_str()) == Some(&self.replica);
+        of_others.map(|it| it.0).filter(is_ours).cloned().collect()
+    }
 }
 
 #[cfg(test)]
@@ -70,12 +91,30 @@ mod tests {
         assert_eq!(part, Some(Keeper::Since(7)));
     }
 
-    #[test]
-    fn each_node_is_kept_by_exactly_one_replica() {
+    fn fifty_nodes() -> Nodes {
         let entries = (0..50).map(|number| format!("{{name: n{number}, ovsdb: 'unix:/{number}'}}"));
         let entries: Vec<String> = entries.collect();
         let text = format!("nodes: [{}]", entries.join(", "));
-        let nodes = nodes::parse(Path::new("nodes.yaml"), &text).expect("good");
+        nodes::parse(Path::new("nodes.yaml"), &text).expect("good")
+    }
+
+    #[test]
+    fn a_replica_prepares_for_exactly_the_nodes_that_it_then_gets() {
+        let mut assignment = NodeAssignment::new("a".to_owned());
+        let all = standing(3, &["a", "b", "c"]);
+        let before = assignment.assign(&all, fifty_nodes());
+        let prepared = assignment.inheritance(&all, &BTreeSet::from(["c".to_owned()]), &before);
+        let after = assignment.assign(&standing(4, &["a", "b"]), fifty_nodes());
+        let taken = after
+            .into_iter()
+            .filter(|it| it.1.charge == Keeper::Since(4));
+        assert_eq!(prepared, taken.map(|it| it.0).collect());
+        assert!(!prepared.is_empty());
+    }
+
+    #[test]
+    fn each_node_is_kept_by_exactly_one_replica() {
+        let nodes = fifty_nodes();
         let standing = standing(3, &["a", "b"]);
         let [a, b] = ["a", "b"].map(|replica| {
             NodeAssignment::new(replica.to_owned()).assign(&standing, nodes.clone())

@@ -12,10 +12,12 @@
 //! the end, in which no new pod gets a network. It ends only if `apiServer` changed, which the
 //! container's environment contains.
 
+use std::collections::BTreeSet;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_compiler::NodeName;
 use weft_controller::internal::Southbound;
 use weft_controller::{Others, nodes::Nodes};
 use weft_northd::internal::{Replica, connect_with_limits};
@@ -219,12 +221,14 @@ async fn run_parts(
     let nodes = northd
         .start_from_kubernetes(&mut tasks, &way, replica, leads)
         .await?;
-    let (nodes, paused) = assign_nodes(&mut tasks, nodes, &config.replica, &membership);
+    let (nodes, paused, inheritance) =
+        assign_nodes(&mut tasks, nodes, &config.replica, &membership);
     let mut controller = config.sessions.clone().controller(nodes, Some(nodes_tls));
     controller.northbound_ready = Some(is_synchronized);
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
     controller.paused = Some(paused);
+    controller.inheritance = Some(inheritance);
     let view = SouthboundConfig {
         loopback_port: in_force.southbound_port,
         ..view.clone()
@@ -390,26 +394,34 @@ async fn lead_with(
 }
 
 /// Publishes the nodes, each marked with this replica's part in it, whenever the nodes or the
-/// replicas change. The second receiver has true while the controller must not change them.
+/// replicas change. The second receiver has true while the controller must not change them. The
+/// third has the nodes that it may soon take over.
 fn assign_nodes(
     tasks: &mut Tasks,
     mut nodes: watch::Receiver<Nodes>,
     replica: &str,
     membership: &Membership,
-) -> (watch::Receiver<Nodes>, watch::Receiver<bool>) {
+) -> (
+    watch::Receiver<Nodes>,
+    watch::Receiver<bool>,
+    watch::Receiver<BTreeSet<NodeName>>,
+) {
     let mut assignment = NodeAssignment::new(replica.to_owned());
     let mut role = membership.role.clone();
     let (sender, receiver) = watch::channel(Nodes::new());
     let (pause, paused) = watch::channel(false);
+    let (prepare, inheritance) = watch::channel(BTreeSet::new());
     let cancel = tasks.cancel();
     tasks.spawn(async move {
         loop {
             let current = role.borrow_and_update().clone();
             let assigned = assignment.assign(&current.standing, nodes.borrow_and_update().clone());
+            let next = assignment.inheritance(&current.standing, &current.overdue, &assigned);
             // In this order, so that the controller resumes with the nodes of the new term (the
             // number of the current list of replicas).
             publish(&sender, assigned);
             publish(&pause, current.is_paused);
+            publish(&prepare, next);
             tokio::select! {
                 () = cancel.cancelled() => return Ok(()),
                 changed = nodes.changed() => if changed.is_err() { return Ok(()) },
@@ -417,7 +429,7 @@ fn assign_nodes(
             }
         }
     });
-    (receiver, paused)
+    (receiver, paused, inheritance)
 }
 
 /// Time limit of a request for a Lease: half of the time for a renewal, so that another follows.

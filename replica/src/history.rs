@@ -70,6 +70,7 @@ impl History {
             let Role {
                 standing,
                 is_paused,
+                ..
             } = role.borrow().clone();
             if is_paused || !standing.replicas.contains(&self.replica) {
                 continue;

@@ -8,8 +8,11 @@
 //! The renewal has a thread, a runtime and connections of its own, so no other work delays it. A
 //! paused replica keeps its watches, its rows and the flows of its nodes.
 
+use std::collections::BTreeSet;
+
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::{CancellationToken, DropGuard};
+use weft_operator::internal::overdue_replicas;
 use weft_operator::{Acknowledged, Candidate, Standing};
 
 use crate::{Error, tasks::publish};
@@ -31,6 +34,8 @@ pub(crate) struct Role {
     pub(crate) standing: Standing,
     /// True if this replica has lost its Lease, so that another one may have its nodes.
     pub(crate) is_paused: bool,
+    /// The other replicas that have missed several renewals, and may soon lose their nodes.
+    pub(crate) overdue: BTreeSet<String>,
 }
 
 impl Membership {
@@ -94,6 +99,7 @@ impl Member {
     /// Takes part until cancelled, and again whenever a Lease is lost.
     async fn take_part(&self, candidate: &Candidate, cancel: &CancellationToken) {
         let is_listed = |standing: &Standing| standing.replicas.contains(candidate.name());
+        let mut overdue = overdue_replicas(candidate);
         loop {
             let (sender, mut standings) = watch::channel(Standing::default());
             let acknowledged = Acknowledged {
@@ -103,7 +109,16 @@ impl Member {
             let is_ready = self.is_ready.clone();
             let part = candidate.take_part(is_ready, sender, acknowledged, cancel.clone());
             let pass_on = async {
-                while standings.changed().await.is_ok() {
+                loop {
+                    tokio::select! {
+                        biased;
+                        changed = standings.changed() => if changed.is_err() { break },
+                        Ok(()) = overdue.changed() => {
+                            let overdue = overdue.borrow_and_update().clone();
+                            self.role.send_modify(|role| role.overdue = overdue);
+                            continue;
+                        }
+                    }
                     let standing = standings.borrow_and_update().clone();
                     // The leader lists this replica again within seconds. If it gave its nodes up
                     // until then, the controller would discard their flows.
@@ -127,11 +142,13 @@ impl Member {
 
     fn publish(&self, standing: Standing, is_paused: bool) {
         publish(&self.leads, standing.leads);
+        let overdue = self.role.borrow().overdue.clone();
         publish(
             &self.role,
             Role {
                 standing,
                 is_paused,
+                overdue,
             },
         );
     }

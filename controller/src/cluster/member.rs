@@ -134,7 +134,7 @@ impl Cluster {
                 }
                 None => {
                     tracing::info!(node = %name, ovsdb = %spec.ovsdb, "node joined");
-                    if !spec.charge.is_ours() {
+                    if !spec.charge.is_ours() && !self.inheritance.contains(&name) {
                         self.compilations.push(Update::Kept(name.clone(), false));
                     }
                     self.members.insert(name.clone(), Member::new(spec.clone()));
@@ -161,13 +161,26 @@ impl Cluster {
         self.update_trust(None, now, effects);
     }
 
+    /// Has the flows of these nodes compiled ahead of their takeover. None is sent before it.
+    pub(super) fn set_inheritance(&mut self, names: BTreeSet<NodeName>) {
+        for name in names.symmetric_difference(&self.inheritance) {
+            let member = self.members.get(name);
+            if member.is_some_and(|it| !it.spec.charge.is_ours()) {
+                (self.compilations).push(Update::Kept(name.clone(), names.contains(name)));
+            }
+        }
+        self.inheritance = names;
+    }
+
     /// Handles a change of the controller that owns a node.
     fn hand_over(&mut self, name: &NodeName) {
         let Some(member) = self.members.get(name) else {
             return;
         };
         let is_ours = member.spec.charge.is_ours();
-        self.compilations.push(Update::Kept(name.clone(), is_ours));
+        let is_compiled = is_ours || self.inheritance.contains(name);
+        self.compilations
+            .push(Update::Kept(name.clone(), is_compiled));
         if is_ours {
             // The progress of all nodes must be determined again, since it includes this node now.
             (self.goals.reached, self.goals.reaching, self.goals.next) = (None, None, None);

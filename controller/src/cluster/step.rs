@@ -27,6 +27,8 @@ pub(crate) enum ClusterEvent {
     Written(Result<(), String>),
     /// The list of nodes has changed.
     Nodes(Nodes),
+    /// The complete set of other controllers' nodes that this one may soon take over.
+    Inheritance(BTreeSet<NodeName>),
     /// The sessions with all nodes of this controller have to start again. Their flows stay
     /// compiled.
     Restart,

@@ -326,6 +326,40 @@ fn the_node_of_another_controller_is_only_read_until_this_one_takes_it_over() {
 }
 
 #[test]
+fn a_node_that_may_be_taken_over_is_compiled_and_gets_nothing() {
+    let mut bench = Bench::new(&[]);
+    bench.handle(shared(Keeper::Others));
+    bench.rows(network());
+    bench.reports("n1", Some("192.0.2.1"));
+    bench.reports("n2", Some("192.0.2.2"));
+    let expect = |names: &[&str]| {
+        ClusterEvent::Inheritance(names.iter().map(|it| NodeName::from(*it)).collect())
+    };
+    for (event, expected) in [
+        (expect(&["n2"]), Some(true)),
+        // Its controller has only been slow.
+        (expect(&[]), Some(false)),
+        (expect(&["n2"]), Some(true)),
+        (shared(Keeper::Since(4)), Some(true)),
+        (expect(&[]), None),
+    ] {
+        while bench.cluster.compilations.is_running {
+            let updates = BTreeMap::from([("n2".into(), NodeUpdate::default())]);
+            let effects = bench.handle(ClusterEvent::Compiled(updates));
+            let is_sent = |it: &ClusterEffect| matches!(it, ClusterEffect::Deliver(node, ..) if node.as_str() == "n2");
+            assert_eq!(effects.iter().any(is_sent), expected.is_none());
+        }
+        let effects = bench.handle(event);
+        let mut inputs = inputs(&effects).into_iter().flatten();
+        let is_compiled = inputs.find_map(|input| match input {
+            Update::Kept(_, is_compiled) => Some(*is_compiled),
+            _ => None,
+        });
+        assert_eq!(is_compiled, expected);
+    }
+}
+
+#[test]
 fn the_progress_of_all_nodes_is_that_of_the_slowest_controller() {
     let mut bench = Bench::new(&[]);
     bench.handle(ClusterEvent::Others(0));

@@ -14,6 +14,8 @@ use super::*;
 struct Server {
     leases: BTreeMap<String, Value>,
     is_away: bool,
+    /// True if it answers every request with an error.
+    fails: bool,
     /// The replicas whose writes wait for an admission webhook for ever.
     unadmitted: Vec<&'static str>,
     writes: u32,
@@ -29,6 +31,9 @@ fn candidate(server: &Arc<Mutex<Server>>, own: &'static str) -> Candidate {
             if waits || server.lock().unwrap().is_away {
                 return std::future::pending().await;
             }
+            if server.lock().unwrap().fails {
+                return Ok(Response::builder().status(500).body(Body::empty()).unwrap());
+            }
             let (head, body) = request.into_parts();
             let body = body.collect_bytes().await?;
             let Server { leases, writes, .. } = &mut *server.lock().unwrap();
@@ -40,6 +45,10 @@ fn candidate(server: &Arc<Mutex<Server>>, own: &'static str) -> Candidate {
                     let name = lease["metadata"]["name"].as_str().unwrap();
                     leases.insert(name.to_owned(), lease.clone());
                     lease
+                }
+                Method::DELETE => {
+                    let name = head.uri.path().rsplit('/').next().unwrap();
+                    leases.remove(name).unwrap_or_default()
                 }
                 _ => json!({"metadata": {}, "items": Vec::from_iter(leases.values())}),
             };
@@ -67,6 +76,7 @@ async fn a_replica_that_loses_its_lease_keeps_its_nodes_and_is_paused_until_it_i
         let Role {
             standing,
             is_paused,
+            ..
         } = role.borrow_and_update().clone();
         assert_eq!(*member.leads.borrow(), standing.leads);
         let replicas = Vec::from_iter(standing.replicas).join(",");
@@ -130,6 +140,74 @@ async fn replicas_keep_their_roles_while_none_can_write_and_two_never_lead() {
     tokio::select! {
         biased;
         () = steps => {}
+        () = members[0].take_part(&candidates[0], &cancel) => panic!("a has ended"),
+        () = members[1].take_part(&candidates[1], &cancel) => panic!("b has ended"),
+    }
+}
+
+/// The clock is the test's own, so the times are exact.
+#[tokio::test(start_paused = true)]
+async fn a_dead_leader_is_overdue_first_and_both_others_follow_the_end_of_its_lease() {
+    let (server, cancel) = (Arc::default(), CancellationToken::new());
+    let candidates = ["a", "b", "c"].map(|name| candidate(&server, name));
+    let members = [(); 3].map(|()| Member::new(watch::channel(true).1, acknowledged()));
+    // Their rounds are out of step.
+    let take_part = async |number: usize, delay_ms| {
+        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        members[number]
+            .take_part(&candidates[number], &cancel)
+            .await;
+    };
+    let watch = async |number: usize| {
+        let (mut role, mut seen) = (members[number].role.subscribe(), Vec::new());
+        let death = tokio::time::Instant::now() + Duration::from_secs(21);
+        tokio::time::sleep_until(death).await;
+        role.mark_changed();
+        while let Ok(Ok(())) = tokio::time::timeout(Duration::from_secs(30), role.changed()).await {
+            let role = role.borrow_and_update().clone();
+            let names = [role.standing.replicas, role.overdue].map(String::from_iter);
+            seen.push(format!(
+                "{} s: {}",
+                death.elapsed().as_secs(),
+                names.join(" - ")
+            ));
+        }
+        seen
+    };
+    // The last renewal of `a` is a second before its death.
+    let first = async {
+        let _killed = tokio::time::timeout(Duration::from_secs(21), take_part(0, 0)).await;
+        std::future::pending().await
+    };
+    let seen = tokio::select! {
+        seen = async { tokio::join!(watch(1), watch(2)) } => seen,
+        () = first => panic!("a has ended"),
+        () = take_part(1, 1100) => panic!("b has ended"),
+        () = take_part(2, 1900) => panic!("c has ended"),
+    };
+    assert_eq!(seen.0, ["0 s: abc - ", "6 s: abc - a", "15 s: bc - "]);
+    assert_eq!(seen.1, seen.0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_replica_is_overdue_because_the_api_server_was_away() {
+    let (server, cancel) = (Arc::default(), CancellationToken::new());
+    let candidates = ["a", "b"].map(|name| candidate(&server, name));
+    let members = [(); 2].map(|()| Member::new(watch::channel(true).1, acknowledged()));
+    let outages = async {
+        for seconds in 3..20 {
+            for (fails, seconds) in [(false, 41), (true, seconds)] {
+                server.lock().unwrap().fails = fails;
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+            }
+        }
+    };
+    let [mut a, mut b] = members.each_ref().map(|it| it.role.subscribe());
+    tokio::select! {
+        biased;
+        _ = a.wait_for(|it| !it.overdue.is_empty()) => panic!("b is overdue"),
+        _ = b.wait_for(|it| !it.overdue.is_empty()) => panic!("a is overdue"),
+        () = outages => {}
         () = members[0].take_part(&candidates[0], &cancel) => panic!("a has ended"),
         () = members[1].take_part(&candidates[1], &cancel) => panic!("b has ended"),
     }
