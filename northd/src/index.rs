@@ -46,7 +46,7 @@ pub(crate) mod edge;
 pub(crate) mod explain;
 mod ipam;
 pub(crate) mod objects;
-mod policies;
+pub(crate) mod policies;
 mod problems;
 pub(crate) mod resource;
 pub(crate) mod row;

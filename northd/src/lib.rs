@@ -42,6 +42,7 @@ pub mod internal {
         labels_of_pod, migration_progress, node_with, ports_with_labels,
     };
     pub use crate::index::objects::annotations::NETWORKS as SECONDARY_NETWORKS;
+    pub use crate::index::policies::bystanders::{Bystanders, Likeness};
     pub use crate::index::resource::{Custom, Resource};
     pub use crate::index::row::Row;
     pub use crate::index::services::written_source_ranges;

@@ -113,8 +113,7 @@ impl<'a> Preview<'a> {
         } else {
             StandIns::None
         };
-        let scope = (self.namespaces(), stand_ins);
-        let mut sample = match Sample::new(self.cluster, &self.edits, &ranges, scope) {
+        let mut sample = match Sample::of_change(self.cluster, &self.edits, &ranges, stand_ins) {
             Ok(sample) => sample,
             Err(error) => return Answer::usage(&error.to_string()),
         };

@@ -28,6 +28,8 @@ use crate::world::{Interface, World, by_family};
 pub(crate) struct Ends {
     pub(crate) all: Vec<End>,
     pub(crate) classes: Vec<Class>,
+    /// For the end of each class that stands for others, the ends of these.
+    pub(crate) copies: FxHashMap<usize, Vec<usize>>,
     pub(crate) fronts: Vec<Front>,
     pub(crate) ranges: Ranges,
     pub(crate) rules: Rules,
@@ -77,15 +79,21 @@ impl Ends {
         let mut ends = Ends {
             all: Vec::new(),
             classes: Vec::new(),
+            copies: FxHashMap::default(),
             fronts: services::fronts(worlds.each_ref().map(|it| &*it.rows), cluster),
             ranges,
             rules,
             worlds,
             by_address: Default::default(),
         };
+        let mut of_classes: Vec<usize> = Vec::new();
         for (number, class) in sample.classes.iter().enumerate() {
             let twin = class.has_twin.then(|| ends.add_pod(Kind::Twin, class, 1));
-            ends.add_pod(Kind::Pods(number, twin), class, 0);
+            let kind = Kind::Pods(number, twin);
+            of_classes.push(match class.model {
+                Some(model) => ends.add_copy(kind, of_classes[model]),
+                None => ends.add_pod(kind, class, 0),
+            });
         }
         ends.classes = sample.classes;
         let mut machines = BTreeMap::from_iter(cluster.nodes());
@@ -136,6 +144,12 @@ impl Ends {
     pub(crate) fn are_local(&self, one: usize, other: usize) -> bool {
         let (one, other) = (&self.all[one], &self.all[other]);
         one.is_node() != other.is_node() && one.node() == other.node()
+    }
+
+    fn add_copy(&mut self, kind: Kind, model: usize) -> usize {
+        let end = self.add(kind, self.all[model].states.clone());
+        self.copies.entry(model).or_default().push(end);
+        end
     }
 
     fn add_pod(&mut self, kind: Kind, class: &Class, number: usize) -> usize {

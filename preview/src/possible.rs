@@ -37,7 +37,7 @@ pub(crate) struct Effect {
 /// The pairs to compare.
 pub(crate) struct Possible<'a> {
     ends: &'a Ends,
-    /// All ends that can send.
+    /// All ends that can send, except those that another one stands for.
     peers: Vec<usize>,
     domains: Vec<usize>,
     changed: BTreeSet<Receiver>,
@@ -47,7 +47,10 @@ pub(crate) struct Possible<'a> {
 
 impl<'a> Possible<'a> {
     pub(crate) fn new(ends: &'a Ends) -> Self {
-        let peers = ends.those(|it| it.is_pods() || it.is_node() || it.is_outside());
+        let peers = ends.those(|it| match it.kind {
+            Kind::Pods(class, _) => it.is_pods() && ends.classes[class].model.is_none(),
+            _ => it.is_node() || it.is_outside(),
+        });
         let pods = ends.those(|it| match it.kind {
             Kind::Pods(_, twin) => it.is_changed || twin.is_some_and(|it| ends.all[it].is_changed),
             _ => false,
@@ -120,10 +123,20 @@ impl<'a> Possible<'a> {
                 .or_default()
                 .push(to);
         }
-        let lines = receivers.into_iter().map(|((from, _, effect), mut to)| {
-            to.sort_unstable();
-            Line { from, to, effect }
-        });
+        let copies = |end: &usize| self.ends.copies.get(end).into_iter().flatten().copied();
+        let lines = receivers
+            .into_iter()
+            .map(|((mut from, _, effect), mut to)| {
+                from.extend(Vec::from_iter(from.iter().flat_map(copies)));
+                let ends = to.iter().filter_map(|it| match it {
+                    Receiver::End(end) => Some(end),
+                    Receiver::Front(_) => None,
+                });
+                to.extend(Vec::from_iter(ends.flat_map(copies).map(Receiver::End)));
+                from.sort_unstable();
+                to.sort_unstable();
+                Line { from, to, effect }
+            });
         let mut lines = Vec::from_iter(lines);
         lines.sort();
         (lines, is_complete)

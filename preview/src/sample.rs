@@ -5,8 +5,10 @@
 //! sample has one pod of each class. A workload without pods gets some from its template.
 //!
 //! In the namespaces that the change can affect, the sample also has the Services, and a second pod
-//! of each class: its *twin*, which receives the connections within the class.
+//! of each class: its *twin*, which receives the connections within the class. In the others, one
+//! class may stand for many (`sample/models.rs`).
 
+mod models;
 mod stand_ins;
 mod templates;
 mod wishes;
@@ -48,6 +50,8 @@ pub(crate) struct Class {
     pub(crate) has_twin: bool,
     /// True if its pods have their host's network after the change.
     pub(crate) is_on_host: bool,
+    /// The position of an earlier class that stands for it. The sample then has none of its pods.
+    pub(crate) model: Option<usize>,
 }
 
 /// The selectors that get a *stand-in*, an invented pod, if no pod fits them. Only manifests get
@@ -72,6 +76,8 @@ struct Sampling<'a> {
     deleted_nodes: BTreeSet<&'a str>,
     classes: Vec<Class>,
     pods: Vec<Versions>,
+    /// The namespaces whose classes all have a model in another one.
+    omitted: BTreeSet<Arc<str>>,
     /// The labels of the namespaces that only stand-ins have.
     invented: BTreeMap<String, Labels>,
 }
@@ -82,7 +88,33 @@ impl Sample {
         cluster: &Cluster,
         edits: &Edits,
         ranges: &Ranges,
+        scope: (Option<BTreeSet<String>>, StandIns),
+    ) -> Result<Sample, ConfigError> {
+        Sample::take(cluster, edits, ranges, scope, false)
+    }
+
+    /// Like [`Sample::new`], and often much smaller. It is right only for the connections that the
+    /// change can affect.
+    pub(crate) fn of_change(
+        cluster: &Cluster,
+        edits: &Edits,
+        ranges: &Ranges,
+        stand_ins: StandIns,
+    ) -> Result<Sample, ConfigError> {
+        let scope = || (edits.namespaces(), stand_ins);
+        let sample = Sample::take(cluster, edits, ranges, scope(), true)?;
+        match sample.has_all_models() {
+            true => Ok(sample),
+            false => Sample::new(cluster, edits, ranges, scope()),
+        }
+    }
+
+    fn take(
+        cluster: &Cluster,
+        edits: &Edits,
+        ranges: &Ranges,
         (namespaces, stand_ins): (Option<BTreeSet<String>>, StandIns),
+        may_have_models: bool,
     ) -> Result<Sample, ConfigError> {
         let (gone, kept): (Vec<_>, Vec<_>) = cluster
             .nodes()
@@ -96,10 +128,12 @@ impl Sample {
             deleted_nodes: gone.into_iter().collect(),
             classes: Vec::new(),
             pods: Vec::new(),
+            omitted: BTreeSet::new(),
             invented: BTreeMap::new(),
         };
         sampling.add_all(cluster);
-        if stand_ins != StandIns::None && cluster.origin == Origin::Manifests {
+        let has_stand_ins = stand_ins != StandIns::None && cluster.origin == Origin::Manifests;
+        if has_stand_ins {
             sampling.add_stand_ins(cluster, stand_ins);
         }
         // Connections with another node than a pod's own need two nodes.
@@ -111,6 +145,9 @@ impl Sample {
             nodes.insert(Arc::clone(
                 pod.node.get_or_insert_with(|| Arc::clone(&default)),
             ));
+        }
+        if may_have_models && !has_stand_ins {
+            sampling.choose_models(cluster);
         }
         // A trial is northd's translation without any writes. It runs before the edits, and after
         // them.
@@ -205,7 +242,7 @@ impl Sampling<'_> {
             let node = pod.node.as_deref();
             let key = (
                 (&pod.labels, Vec::from_iter(ports), pod.is_on_host),
-                self.ranges_of(pod),
+                (self.ranges.are_divided()).then(|| self.ranges_of(pod)),
                 own_edit(pod).map(|it| it.0),
                 node.is_some_and(|it| self.deleted_nodes.contains(it)),
             );
@@ -242,21 +279,22 @@ impl Sampling<'_> {
         versions: impl Fn(usize) -> Versions,
     ) {
         let has_twin = pods.len() > 1 && self.is_affected(&workload.namespace);
-        self.pods.extend((0..=usize::from(has_twin)).map(&versions));
+        let first = versions(0);
+        let is_on_host = first[1].as_ref().is_some_and(|it| it.is_on_host);
+        self.pods.push(first);
+        self.pods.extend(has_twin.then(|| versions(1)));
         self.classes.push(Class {
             workload: workload.clone(),
             pods,
             has_twin,
-            is_on_host: versions(0)[1].as_ref().is_some_and(|it| it.is_on_host),
+            is_on_host,
+            model: None,
         });
     }
 
     /// Returns the ranges of a pod's addresses. Those on a tenant's network are only in its
     /// annotations.
     fn ranges_of(&self, pod: &Pod) -> BTreeSet<usize> {
-        if !self.ranges.are_divided() {
-            return BTreeSet::new();
-        }
         let words = pod.annotations.values();
         let words = words.flat_map(|it| it.split(['"', ',', '/', ' ']));
         let annotated = words.filter_map(|it| it.parse::<IpAddr>().ok());
@@ -281,7 +319,8 @@ impl Sampling<'_> {
         let objects = cluster.objects.keys().chain(self.edits.objects.keys());
         let of_pods = self.classes.iter().map(|it| &*it.workload.namespace);
         for name in BTreeSet::from_iter(objects.map(|it| &*it.namespace).chain(of_pods)) {
-            if !name.is_empty() && !cluster.objects.contains_key(&ObjectRef::namespace(name)) {
+            let is_needed = !name.is_empty() && !self.omitted.contains(name);
+            if is_needed && !cluster.objects.contains_key(&ObjectRef::namespace(name)) {
                 trial.apply(Resource::Namespace(Box::new(Namespace {
                     metadata: ObjectMeta {
                         labels: self.invented.get(name).cloned(),
@@ -291,10 +330,12 @@ impl Sampling<'_> {
                 })));
             }
         }
-        let is_needed = |id: &ObjectRef| {
-            !matches!(id.kind.as_str(), "Service" | "EndpointSlice")
-                || id.namespace == cluster.features.dns_service.0
-                || self.is_affected(&id.namespace)
+        let is_needed = |id: &ObjectRef| match id.kind.as_str() {
+            "Service" | "EndpointSlice" => {
+                id.namespace == cluster.features.dns_service.0 || self.is_affected(&id.namespace)
+            }
+            "Namespace" => !self.omitted.contains(id.name.as_str()),
+            _ => !self.omitted.contains(id.namespace.as_str()),
         };
         for (_, object) in cluster.objects.iter().filter(|it| is_needed(it.0)) {
             adapted(object.clone())

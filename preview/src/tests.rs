@@ -2,6 +2,7 @@
 
 mod assertions;
 mod guard;
+mod models;
 mod record;
 mod suggestions;
 

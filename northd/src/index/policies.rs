@@ -28,6 +28,7 @@
 //!   addresses may overlap. A policy has one set of ACLs for each router of its pods.
 
 mod budget;
+pub(crate) mod bystanders;
 mod groups;
 mod named_ports;
 mod of_cluster;

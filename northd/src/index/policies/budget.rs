@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::Entry;
 use super::named_ports::NamedPorts;
-use super::spec::{PORT_FLOWS, Peer, Port, Rule};
+use super::spec::{PORT_FLOWS, Peer, Port, Rule, Spec};
 use crate::index::workloads::labels::PodSelector;
 
 /// The sum of estimated flows for each namespace, including policies that do not fit.
@@ -87,6 +87,19 @@ impl Entry {
             of_pods.chain(rule.names_blocks().then(of_blocks))
         });
         ingress.chain(egress).fold(written, usize::saturating_add)
+    }
+}
+
+impl Spec {
+    /// Returns a bound for [`Entry::estimate`], if no name has more than this many numbers.
+    pub(super) fn most_flows(&self, numbers: usize) -> usize {
+        // `Spec::flows` has each rule once for each of its names, and a rule has a flow for each
+        // peer.
+        let copies = match self.rules().any(Rule::names_ports) {
+            true => numbers.saturating_mul(PEER_ACL_FLOWS),
+            false => 0,
+        };
+        self.flows().saturating_mul(copies.saturating_add(1))
     }
 }
 

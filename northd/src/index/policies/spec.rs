@@ -55,7 +55,7 @@ pub(super) enum Rank {
 }
 
 /// The effect of a rule on the packets that it matches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Action {
     #[default]
     Allow,
@@ -65,7 +65,7 @@ pub(super) enum Action {
 }
 
 /// A rule. It matches a packet to or from any of `peers` that is addressed to any of `ports`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rule {
     pub(super) action: Action,
     /// `None` matches every address. An empty list matches none.
@@ -74,7 +74,7 @@ pub(super) struct Rule {
     pub(super) ports: Option<Vec<Port>>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Peer {
     Pods(PodSelector),
     /// A network, and the subnets that are excluded from it.

@@ -25,6 +25,7 @@ use crate::index::objects::id::{NetworkId, PodId, PolicyId, PolicyKind, ServiceI
 use crate::index::objects::object::{ClusterPolicy, NetworkDefinition};
 use crate::index::problems::Subject;
 use crate::index::workloads::guests::{self, GuestMac};
+use crate::index::workloads::labels::PodSelector;
 
 /// The meaning of a [`Custom`] object, for the sub-index that takes it.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,6 +34,16 @@ pub(super) enum Content {
     Bgp(Written<bgp::spec::Content>),
     Egress(Written<egress::spec::Content>),
     Guest(GuestMac),
+}
+
+impl Custom {
+    /// Returns the selector of the pods that it applies to, if it has one.
+    pub(crate) fn pods(&self) -> Option<&PodSelector> {
+        match &self.content {
+            Content::Egress(it) => it.content.selector.as_ref(),
+            Content::Pool(_) | Content::Bgp(_) | Content::Guest(_) => None,
+        }
+    }
 }
 
 impl Resource {

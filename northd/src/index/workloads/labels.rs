@@ -242,11 +242,7 @@ impl Labels {
 
     /// A namespace's labels, with the label that the API server adds.
     pub(crate) fn labels_of(&self, namespace: &str) -> LabelSet {
-        let mut labels = self.declared.get(namespace).cloned().unwrap_or_default();
-        labels
-            .entry(NAME_LABEL.to_owned())
-            .or_insert_with(|| namespace.to_owned());
-        labels
+        with_name(namespace, self.declared.get(namespace))
     }
 
     fn add_namespace(&mut self, name: &Arc<str>) {
@@ -299,6 +295,14 @@ impl Labels {
             self.changes.entry(*id).or_default().extend(pods);
         }
     }
+}
+
+/// Returns the labels of a namespace whose object has these.
+pub(crate) fn with_name(namespace: &str, declared: Option<&LabelSet>) -> LabelSet {
+    let mut labels = declared.cloned().unwrap_or_default();
+    let name = labels.entry(NAME_LABEL.to_owned());
+    name.or_insert_with(|| namespace.to_owned());
+    labels
 }
 
 /// The label that the API server adds to every namespace. Its value is the namespace's name.

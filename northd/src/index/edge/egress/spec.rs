@@ -19,7 +19,7 @@ pub(crate) struct Content {
     /// The valid addresses, each once and with its field. Empty if the object is ignored.
     pub(super) addresses: Vec<(String, IpAddr)>,
     /// `None` if the object is ignored.
-    pub(super) selector: Option<PodSelector>,
+    pub(crate) selector: Option<PodSelector>,
 }
 
 #[derive(Default, Deserialize)]

@@ -182,15 +182,20 @@ impl PodSelector {
 
     /// The only namespace with pods that it can match; `None` if its namespaces are selected by
     /// label.
-    pub(super) fn namespace(&self) -> Option<&Arc<str>> {
+    pub(crate) fn namespace(&self) -> Option<&Arc<str>> {
         match &self.namespaces {
             Namespaces::One(namespace) => Some(namespace),
             Namespaces::Matching(_) => None,
         }
     }
 
+    /// Returns whether it matches a pod with these labels, if it covers the pod's namespace.
+    pub(crate) fn matches(&self, labels: &LabelSet) -> bool {
+        self.pods.matches(labels)
+    }
+
     /// Returns whether it can match pods of a namespace with this name and these labels.
-    pub(super) fn covers(&self, namespace: &str, labels: &LabelSet) -> bool {
+    pub(crate) fn covers(&self, namespace: &str, labels: &LabelSet) -> bool {
         match &self.namespaces {
             Namespaces::One(one) => **one == *namespace,
             Namespaces::Matching(selector) => selector.matches(labels),
