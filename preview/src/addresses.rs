@@ -65,6 +65,11 @@ impl Ranges {
         self.len() > 2
     }
 
+    /// Returns whether a rule names only a part of a network.
+    pub(crate) fn divide(&self, network: &IpNet) -> bool {
+        self.of(network.network()) != self.of(network.broadcast())
+    }
+
     /// Returns the number of an address's range.
     pub(crate) fn of(&self, address: IpAddr) -> usize {
         self.firsts.partition_point(|first| *first <= address) - 1

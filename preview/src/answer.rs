@@ -27,7 +27,7 @@ use crate::gaps::Gaps;
 use crate::names::Names;
 use crate::ports;
 use crate::possible::{Line, Possible};
-use crate::recorded::{Broken, Recorded};
+use crate::recorded::{Broken, Recorded, is_broad};
 use crate::sample::{STAND_IN, Sample, StandIns, is_invalid_policy};
 use crate::situations::{Receiver, Situations};
 
@@ -113,16 +113,21 @@ impl<'a> Preview<'a> {
         } else {
             StandIns::None
         };
-        let mut sample = match Sample::of_change(self.cluster, &self.edits, &ranges, stand_ins) {
+        let lines = match record {
+            Record::Read(record) => &record.connections[..],
+            Record::None | Record::Unreadable(_) => &[],
+        };
+        let (cluster, edits, namespaces) = (self.cluster, &self.edits, self.namespaces());
+        let sample = match lines.iter().any(|it| is_broad(it, namespaces.as_ref())) {
+            true => Sample::new(cluster, edits, &ranges, (namespaces, stand_ins)),
+            false => Sample::of_change(cluster, edits, &ranges, stand_ins),
+        };
+        let mut sample = match sample {
             Ok(sample) => sample,
             Err(error) => return Answer::usage(&error.to_string()),
         };
         let problems = std::mem::take(&mut sample.problems);
         let mut ends = Ends::new(self.cluster, sample, ranges);
-        let lines = match record {
-            Record::Read(record) => &record.connections[..],
-            Record::None | Record::Unreadable(_) => &[],
-        };
         let domains = Domains::new(&mut ends, lines, &BTreeSet::new());
         // Pairs of ends that no trace can distinguish share a *situation*, which is traced once.
         let mut situations = Situations::new(&ends);

@@ -9,7 +9,7 @@
 //! port of a Service. Pairs that no trace can distinguish share a *situation* (`situations.rs`).
 //! `states[0]` is an end before the change, and `states[1]` after it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use weft_inspect::internal::connections::{self, Connection, Coverage, EndKind, Verdict};
@@ -200,6 +200,14 @@ impl<'a> Recorded<'a> {
         let verdicts = verdicts.filter_map(|it| Some((!it.has_open, it.closed?)));
         verdicts.max_by_key(|it| it.0)
     }
+}
+
+/// Returns whether a line may stand both for connections of these namespaces and for others.
+pub(crate) fn is_broad(line: &Connection, namespaces: Option<&BTreeSet<String>>) -> bool {
+    let ends = [&line.from, &line.to];
+    let is_inside =
+        |end: &&connections::End| namespaces.is_none_or(|it| it.contains(&end.namespace));
+    ends.iter().any(|it| it.kind == EndKind::Any) && !ends.iter().any(is_inside)
 }
 
 /// Looks up the port of `line` for some pairs. Without a line, all of their ports count.

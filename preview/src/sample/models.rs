@@ -25,6 +25,10 @@ impl Sampling<'_> {
         let Some(mut central) = self.namespaces.clone().filter(|_| has_only_policies) else {
             return;
         };
+        // A pod without an address gets one in the trial, which no likeness foresees.
+        if (cluster.config.cluster_cidrs.iter()).any(|it| self.ranges.divide(it)) {
+            return;
+        }
         // The sample has its Services, which need their own pods.
         central.insert(cluster.features.dns_service.0.clone());
         let objects = cluster.objects.values();

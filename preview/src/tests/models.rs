@@ -100,6 +100,46 @@ proptest! {
 }
 
 #[test]
+fn a_pod_without_an_address_has_no_model_if_a_rule_names_a_part_of_the_pods_network() {
+    let nodes = [1, 2].map(|it| {
+        format!(
+            "{{kind: Node, metadata: {{name: n{it}}}, spec: {{podCIDRs: [10.128.{it}.0/24]}}}}\n---\n\
+             {{kind: Pod, metadata: {{name: web, namespace: n{it}}}, spec: {{nodeName: n{it}}}}}\n---\n"
+        )
+    });
+    let old = "podSelector: {}, ingress: [{from: [{ipBlock: {cidr: 10.128.2.0/24}}]}]";
+    let text = nodes.concat() + &namespace("shop", "", (1, 80), &[old.to_owned()]);
+    let cluster = cluster_with(&text, IPV4, Origin::ApiServer);
+    let found = possible(&cluster, apply(&policy("p0", "podSelector: {}")));
+    let closes = |from: &str| found.iter().any(|it| it.starts_with(from));
+    assert!(
+        closes("closes n2/web >") && !closes("closes n1/web"),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn a_line_from_any_sender_may_keep_those_of_the_receivers_own_namespace() {
+    let shop = "{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: shop}}}";
+    let accepts = |more| {
+        [format!(
+            "podSelector: {}, ingress: [{{from: [{shop}{more}]}}]",
+            PODS[2]
+        )]
+    };
+    let text = namespace("shop", "", (0, 80), &[])
+        + &namespace("n1", "", (1, 80), &accepts(""))
+        + &namespace("n2", "", (2, 80), &accepts(", {podSelector: {}}"));
+    let cluster = cluster_with(&text, IPV4, Origin::ApiServer);
+    let record = Record::Read(record(&["* n2/web 80"]).into());
+    let found = |list| {
+        let change = apply(&policy("p", "podSelector: {}, policyTypes: [Egress]"));
+        lines(&cluster, change, &record, &[list]).len()
+    };
+    assert_eq!(["breaks", "may_break"].map(found), [0, 1]);
+}
+
+#[test]
 fn the_sample_does_not_grow_with_namespaces_whose_policies_concern_only_their_own_pods() {
     let rows = |namespaces: usize| {
         let others = (1..=namespaces).map(|number| {
@@ -137,7 +177,7 @@ const PEERS: [&str; 7] = [
     "{namespaceSelector: {}, podSelector: {matchLabels: {app: db}}}",
     "{podSelector: {}}, {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: shop}}}",
     "{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: n3}}}",
-    "{ipBlock: {cidr: 10.128.0.0/22}}",
+    "{ipBlock: {cidr: 10.0.0.0/8}}",
 ];
 const PORTS: [&str; 3] = ["", "{port: 80}", "{port: http}"];
 const OF_CLUSTER: [&str; 2] = [

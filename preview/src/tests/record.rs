@@ -13,6 +13,7 @@ pub(super) fn record(lines: &[&str]) -> Connections {
         let (kind, namespace, name) = match (text, text.split_once('/')) {
             (_, Some((namespace, name))) => (EndKind::Workload, namespace, name),
             ("nodes", _) => (EndKind::Node, "", ""),
+            ("*", _) => (EndKind::Any, "", ""),
             ("own", _) => (EndKind::Node, "", "own"),
             _ => (EndKind::Outside, "", ""),
         };
