@@ -188,7 +188,8 @@ impl Candidate {
                 () = cancel.cancelled() => break,
                 round = round => round,
             };
-            let is_hurried = matches!(round, Ok(Ok(_))) && is_any_expiring(&observed, requested);
+            let mut is_hurried =
+                matches!(round, Ok(Ok(_))) && is_any_expiring(&observed, requested);
             match round {
                 Ok(Ok(now)) if known.leads && !now.leads => return Err(LeaseError::Lost),
                 // A new leader has taken the Lease, and has not listed the replicas yet.
@@ -203,7 +204,10 @@ impl Candidate {
                     };
                     let sender = &acknowledged.theirs;
                     sender.send_if_modified(|last| std::mem::replace(last, theirs) != theirs);
-                    let overdue = overdue(&now, &observed, requested);
+                    let overdue = overdue(&now, &self.overdue.borrow(), &observed, requested);
+                    // The leader deletes an expired Lease right before it writes the new list.
+                    is_hurried |=
+                        (overdue.iter()).any(|it| !observed.contains_key(&replica_lease(it)));
                     if standing.send_if_modified(|last| std::mem::replace(last, now.clone()) != now)
                     {
                         info!(
@@ -550,15 +554,16 @@ fn is_any_expiring(observed: &BTreeMap<String, Observed>, now: Instant) -> bool 
 }
 
 /// Returns the replicas that have missed several renewals. It also counts rounds, so that an API
-/// server that was away makes none overdue.
+/// server that was away makes none overdue. One of `before` stays if its Lease is deleted.
 fn overdue(
     standing: &Standing,
+    before: &BTreeSet<String>,
     observed: &BTreeMap<String, Observed>,
     now: Instant,
 ) -> BTreeSet<String> {
-    let is_overdue = |replica: &&String| {
-        let lease = observed.get(&replica_lease(replica));
-        lease.is_some_and(|it| it.rounds >= OVERDUE_ROUNDS && it.age(now) >= OVERDUE)
+    let is_overdue = |replica: &&String| match observed.get(&replica_lease(replica)) {
+        Some(lease) => lease.rounds >= OVERDUE_ROUNDS && lease.age(now) >= OVERDUE,
+        None => before.contains(*replica),
     };
     let replicas = standing.replicas.iter();
     replicas.filter(is_overdue).cloned().collect()
@@ -637,6 +642,22 @@ mod tests {
                 "holder {holder:?}, version {version}, at {seconds} s"
             );
         }
+    }
+
+    #[test]
+    fn only_an_overdue_replica_is_overdue_without_its_lease() {
+        let names = |all: &[&str]| BTreeSet::from_iter(all.iter().map(|it| (*it).to_owned()));
+        let standing = Standing {
+            replicas: names(&["a", "b"]),
+            ..Standing::default()
+        };
+        let found = overdue(
+            &standing,
+            &names(&["b", "c"]),
+            &BTreeMap::new(),
+            Instant::now(),
+        );
+        assert_eq!(found, names(&["b"]));
     }
 
     #[test]
