@@ -425,6 +425,7 @@ impl Candidate {
 }
 
 /// Follows the other replicas that have missed several renewals of their Leases.
+#[doc(hidden)]
 #[must_use]
 pub fn overdue_replicas(candidate: &Candidate) -> watch::Receiver<BTreeSet<String>> {
     candidate.overdue.subscribe()
