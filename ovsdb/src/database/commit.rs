@@ -276,13 +276,8 @@ impl Transaction<'_> {
 
     /// Returns whether a row has come, gone, or got other values in an index.
     fn is_moved(&self, key: RowKey) -> bool {
-        match self.before.get(&key) {
-            None => false,
-            Some(None) => true,
-            Some(Some(old)) => self.current(key).is_none_or(|new| {
-                !(self.database.table(key.0)).are_indexed_alike(&old.row, &new.row)
-            }),
-        }
+        let (table, new) = (self.database.table(key.0), self.current(key));
+        (self.before.get(&key)).is_some_and(|old| !table.are_indexed_alike(old.as_ref(), new))
     }
 
     fn check_indexes(&self) -> Result<(), Refusal> {
@@ -394,10 +389,11 @@ impl Transaction<'_> {
             let new = table.rows.get(&key.1).cloned();
             RowDelta::new(key, table.layout.clone(), old, new)
         }));
-        let moved = Vec::from_iter(rows.iter().filter(|it| match (&it.old, &it.new) {
-            (Some(old), Some(new)) => !it.layout.are_indexed_alike(&old.row, &new.row),
-            _ => true,
-        }));
+        let is_moved = |it: &&RowDelta| {
+            !it.layout
+                .are_indexed_alike(it.old.as_ref(), it.new.as_ref())
+        };
+        let moved = Vec::from_iter(rows.iter().filter(is_moved));
         for row in &moved {
             let Some(old) = &row.old else { continue };
             let indexes = &mut database.table_mut(row.table).indexes;

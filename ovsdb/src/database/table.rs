@@ -165,10 +165,17 @@ impl Layout {
         required.find(|(column, _)| row.get(column).is_none())
     }
 
-    /// Returns whether two rows have the same values in the columns of all indexes.
-    pub(crate) fn are_indexed_alike(&self, one: &Row, other: &Row) -> bool {
+    /// Returns whether both rows exist, and have the same values in the columns of all indexes.
+    pub(crate) fn are_indexed_alike(
+        &self,
+        one: Option<&StoredRow>,
+        other: Option<&StoredRow>,
+    ) -> bool {
+        let Some((one, other)) = one.zip(other) else {
+            return false;
+        };
         let mut columns = self.schema.indexes.iter().flatten();
-        columns.all(|it| self.value(one, it) == self.value(other, it))
+        columns.all(|it| self.value(&one.row, it) == self.value(&other.row, it))
     }
 
     /// A row's values in the columns of an index.
