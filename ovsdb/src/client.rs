@@ -46,6 +46,7 @@ use crate::schema::DatabaseSchema;
 use crate::server::lock::LockMode;
 
 pub use end::ClientEnd;
+pub(crate) use replica::Updates;
 
 /// A handle to a connection.
 #[derive(Clone, Debug)]
@@ -114,10 +115,19 @@ impl Handle {
             .await
     }
 
-    pub(crate) async fn monitor(&self, tables: Vec<MonitorTable>) -> Result<Arc<Mailbox>, Error> {
+    pub(crate) async fn monitor(
+        &self,
+        tables: Vec<MonitorTable>,
+        updates: Updates,
+    ) -> Result<Arc<Mailbox>, Error> {
         let is_connected = || self.trouble.borrow().is_empty();
         let was_connected = is_connected();
-        let mut asked = pin!(self.request(|reply| Command::Monitor { tables, reply }));
+        let command = |reply| Command::Monitor {
+            tables,
+            updates,
+            reply,
+        };
+        let mut asked = pin!(self.request(command));
         let mut answer = wait_for_peer(self.request_timeout, &mut asked).await;
         // The wait for the connection may have taken nearly all the time. To give up would discard
         // the rows that are on their way.
@@ -437,7 +447,8 @@ mod tests {
                 tokio::time::sleep(Duration::from_secs(answers_at - connects_at)).await;
                 reply.send(Ok(Arc::default())).is_ok()
             };
-            let (monitor, was_awaited) = tokio::join!(handle.monitor(Vec::new()), server);
+            let (monitor, was_awaited) =
+                tokio::join!(handle.monitor(Vec::new(), Updates::Differences), server);
             assert_eq!(
                 [monitor.is_ok(), was_awaited],
                 [is_taken; 2],

@@ -117,8 +117,17 @@ impl Connection {
     /// # Errors
     /// When there is no such table or column, or no answer in time.
     pub async fn monitor(&self, tables: Vec<MonitorTable>) -> Result<Monitor, Error> {
+        self.ask_for_monitor(tables, client::Updates::Differences)
+            .await
+    }
+
+    async fn ask_for_monitor(
+        &self,
+        tables: Vec<MonitorTable>,
+        updates: client::Updates,
+    ) -> Result<Monitor, Error> {
         let mailbox = match &self.0 {
-            Way::Wire(client) => client.monitor(tables).await?,
+            Way::Wire(client) => client.monitor(tables, updates).await?,
             Way::Local(local) => local.monitor(&tables)?,
         };
         Ok(Monitor { mailbox })
@@ -163,6 +172,20 @@ impl Connection {
 /// Like [`Connection::connect`]. Of several servers, it uses the leader of their cluster.
 pub fn connect_to_leader(remotes: Remotes, database: &str, options: ConnectOptions) -> Connection {
     Connection(Way::Wire(client::Handle::spawn(remotes, database, options)))
+}
+
+/// Like [`Connection::monitor`] without conditions, but the client keeps no copy of the rows. For
+/// that, the server sends all columns of a changed row, and all rows after a reconnect.
+///
+/// # Errors
+/// The same.
+pub async fn monitor_without_copy(
+    connection: &Connection,
+    tables: Vec<MonitorTable>,
+) -> Result<Monitor, Error> {
+    connection
+        .ask_for_monitor(tables, client::Updates::WholeRows)
+        .await
 }
 
 /// Sets whether the caller sees by other means that the server's machine is reachable. Meanwhile an

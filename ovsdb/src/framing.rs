@@ -220,6 +220,25 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_framer_for_16_mib_of_rows_accepts_20_000_ports_with_all_their_columns() {
+        let uuid = "4b90b45b-4afd-57c6-b225-c837c292c9e2";
+        let map = |pairs| serde_json::json!(["map", vec![["key", "value"]; pairs]]);
+        let none = serde_json::json!(["set", []]);
+        let interface = serde_json::json!({
+            "name": "a", "type": "", "options": map(0), "ofport": 7, "ofport_request": none,
+            "mtu": 1400, "bfd": map(0), "bfd_status": map(0), "status": map(3), "link_state": "up",
+            "external_ids": map(12),
+        });
+        let reference = ["uuid", uuid];
+        let port =
+            serde_json::json!({"name": "a", "interfaces": reference, "external_ids": map(0)});
+        let pod = format!(r#""a":{{"new":{interface}}},"b":{{"new":{port}}},"c":{reference:?},"#);
+        let mut framer = Framer::for_rows(16 << 20);
+        framer.push(format!(r#"{{{}"d":0}}"#, pod.repeat(20_000)).as_bytes());
+        assert_eq!(framer.next_text().map(|text| text.is_some()), Ok(true));
+    }
+
     fn cut(pieces: &[&[u8]]) -> (Vec<String>, Option<FramingError>) {
         let mut framer = Framer::new(Limits {
             bytes: 200,

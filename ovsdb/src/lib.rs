@@ -92,7 +92,7 @@ pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, 
 #[cfg(feature = "io")]
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::connection::{await_grant, connect_to_leader, vouch};
+    pub use crate::connection::{await_grant, connect_to_leader, monitor_without_copy, vouch};
     pub use crate::database::fingerprint::derived;
     pub use crate::server::{restrict, serve_derived};
 }

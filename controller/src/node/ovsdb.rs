@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use weft_compiler::NodeName;
 use weft_compiler::internal::Uplinks;
 use weft_ovsdb::Event::{Changes, Snapshot};
-use weft_ovsdb::internal::vouch;
+use weft_ovsdb::internal::{monitor_without_copy, vouch};
 use weft_ovsdb::{ConnectOptions, Connection, Monitor, Remote, TlsClient};
 use weft_untrusted::{Allowance, printable};
 
@@ -108,7 +108,7 @@ impl Task {
     async fn follow(&mut self, connection: &Connection) {
         let mut backoff = Backoff::new();
         loop {
-            match connection.monitor(Chassis::monitored()).await {
+            match monitor_without_copy(connection, Chassis::monitored()).await {
                 Ok(monitor) => {
                     backoff.connected(Instant::now());
                     self.watch(connection, monitor).await;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{oneshot, watch};
 
+use crate::client::replica::Updates;
 use crate::client::session::{Command, Session};
 use crate::error::Error;
 use crate::framing::{Framer, Limits};
@@ -40,7 +41,11 @@ impl ClientEnd {
     ) -> ClientEnd {
         let mut session = Session::new("nowhere".into(), database, Duration::from_secs(5));
         let (reply, monitor) = oneshot::channel();
-        session.command(Command::Monitor { tables, reply });
+        session.command(Command::Monitor {
+            tables,
+            updates: Updates::Differences,
+            reply,
+        });
         let (reply, lock_answer) = oneshot::channel();
         session.command(Command::Lock {
             name: lock.to_owned(),

@@ -1,12 +1,10 @@
 //! A monitor's copy of the rows, kept current by the server's updates (RFC 7047 §4.1.6,
 //! ovsdb-server(7) §4.1.14).
 //!
-//! A copy with a limit is one of many, and its reader keeps little of each row. So it packs rows
-//! of up to 64 KiB (`replica/packed.rs`). Other copies share their rows with the reader.
+//! The copy shares its rows with the reader. A reader that keeps little of each row can ask for
+//! [whole rows](Updates::WholeRows), which need no copy.
 //!
 //! Must not: trust an update. One that does not fit the copy is an error, not a panic.
-
-mod packed;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -19,32 +17,37 @@ use crate::notation;
 use crate::row::{Row, RowChange};
 use crate::schema::{DatabaseSchema, TableSchema};
 
-use packed::Words;
-
 /// The rows that a monitor shows.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
-    tables: BTreeMap<Arc<str>, HashMap<Uuid, Stored>>,
+    pub(super) updates: Updates,
+    /// Empty with [`Updates::WholeRows`].
+    rows: Tables<Arc<Row>>,
+    /// Bytes of JSON of each row. Empty if `rows` is enough and there is no limit.
+    sizes: Tables<u32>,
+    /// The sum of `sizes`.
+    bytes: usize,
     /// Most bytes of JSON that the rows may take. `None` means no limit.
     bytes_max: Option<usize>,
-    /// Bytes of JSON that the rows take. Counted only if there is a limit.
-    bytes: usize,
-    words: Words,
 }
 
-/// A row of a [`Replica`].
-#[derive(Debug, PartialEq)]
-enum Stored {
-    /// The row, and its bytes of JSON if they are counted.
-    Shared(Arc<Row>, usize),
-    /// The packed row, and its bytes of JSON.
-    Packed(Box<[u8]>, u16),
+/// What a monitor asks the server to send for a changed row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Updates {
+    /// Its differences. The client keeps a copy of each row, to which it applies them.
+    #[default]
+    Differences,
+    /// All its columns. The client keeps only the size of each row.
+    WholeRows,
 }
+
+type Tables<T> = BTreeMap<Arc<str>, HashMap<Uuid, T>>;
 
 impl Replica {
     /// An empty copy with a limit on its size, in bytes of JSON.
-    pub(super) fn bounded(bytes_max: Option<usize>) -> Replica {
+    pub(super) fn new(updates: Updates, bytes_max: Option<usize>) -> Replica {
         Replica {
+            updates,
             bytes_max,
             ..Replica::default()
         }
@@ -52,7 +55,7 @@ impl Replica {
 
     /// Removes all rows.
     pub(super) fn clear(&mut self) {
-        *self = Replica::bounded(self.bytes_max);
+        *self = Replica::new(self.updates, self.bytes_max);
     }
 
     /// Applies `<table-updates>` of either notation, and returns the rows that changed, sorted by
@@ -80,39 +83,27 @@ impl Replica {
                 if !seen.insert((uuid, name)) {
                     return Err(at("the message has two of them".to_owned()));
                 }
-                let of_table = self.tables.entry(name.clone()).or_default();
-                let row =
-                    match change(update).ok_or_else(|| at("neither old nor new".to_owned()))? {
-                        Change::Put(row) => Some(decode(row, table).map_err(at)?),
-                        Change::Difference(difference) => {
-                            let old = of_table.get(&uuid).ok_or_else(|| {
-                                at("modifies a row that was never sent".to_owned())
-                            })?;
-                            let old = old.row(&self.words);
-                            Some(apply_difference(old, difference, table).map_err(at)?)
-                        }
-                        Change::Delete => None,
-                    };
-                let row = row.map(Arc::new);
-                let stored = row.as_ref().map(|row| match self.bytes_max {
-                    Some(_) => Stored::counted(row, &mut self.words),
-                    None => Stored::Shared(Arc::clone(row), 0),
-                });
-                let has_changed = of_table.get(&uuid) != stored.as_ref();
-                let new = stored.as_ref().map_or(0, Stored::weight);
-                let old = match stored {
-                    Some(stored) => of_table.insert(uuid, stored),
-                    None => of_table.remove(&uuid),
-                };
-                if let Some(most) = self.bytes_max {
-                    let gone = old.as_ref().map_or(0, Stored::weight);
-                    self.bytes = self.bytes.saturating_add(new).saturating_sub(gone);
-                    if self.bytes > most {
-                        return Err(format!(
-                            "the rows take more than {most} bytes; the last one is in table {name}"
-                        ));
+                let row = match change(update)
+                    .ok_or_else(|| at("neither old nor new".to_owned()))?
+                {
+                    Change::Put(row) => Some(decode(row, table).map_err(at)?),
+                    Change::Difference(difference) => {
+                        let old = self.rows.get(name).and_then(|it| it.get(&uuid));
+                        let old = old.ok_or_else(|| at("modifies an unknown row".to_owned()))?;
+                        Some(apply_difference(Row::clone(old), difference, table).map_err(at)?)
                     }
-                }
+                    Change::Delete => None,
+                };
+                let row = row.map(Arc::new);
+                let has_changed = match self.updates {
+                    Updates::Differences => {
+                        if self.bytes_max.is_some() {
+                            self.count(name, uuid, row.as_deref())?;
+                        }
+                        replace(&mut self.rows, name, uuid, row.clone()) != row
+                    }
+                    Updates::WholeRows => self.count(name, uuid, row.as_deref())? || row.is_some(),
+                };
                 if has_changed {
                     changes.push(RowChange {
                         table: name.clone(),
@@ -125,32 +116,39 @@ impl Replica {
         changes.sort_by(|one, other| (&one.table, one.uuid).cmp(&(&other.table, other.uuid)));
         Ok(changes)
     }
+
+    /// Notes the size of a row. Returns whether the row has existed.
+    ///
+    /// # Errors
+    /// If all rows together exceed the limit.
+    fn count(&mut self, table: &Arc<str>, uuid: Uuid, row: Option<&Row>) -> Result<bool, String> {
+        let new = row.map(size_of_json);
+        let old = replace(&mut self.sizes, table, uuid, new);
+        let bytes = |size: Option<u32>| size.map_or(0, |it| it.try_into().unwrap_or(usize::MAX));
+        self.bytes = (self.bytes.saturating_sub(bytes(old))).saturating_add(bytes(new));
+        match self.bytes_max.filter(|most| self.bytes > *most) {
+            Some(most) => Err(format!(
+                "the rows take more than {most} bytes; the last one is in table {table}"
+            )),
+            None => Ok(old.is_some()),
+        }
+    }
 }
 
-impl Stored {
-    fn counted(row: &Arc<Row>, words: &mut Words) -> Stored {
-        let mut json = Counter(0);
-        serde_json::to_writer(&mut json, &**row).expect("a row has string keys");
-        let short = u16::try_from(json.0).ok();
-        let packed = short.and_then(|length| Some(Stored::Packed(words.pack(row)?, length)));
-        packed.unwrap_or_else(|| Stored::Shared(Arc::clone(row), json.0))
+/// Sets or removes the value of a row, and returns the one before.
+fn replace<T>(tables: &mut Tables<T>, table: &Arc<str>, uuid: Uuid, new: Option<T>) -> Option<T> {
+    let rows = tables.entry(Arc::clone(table)).or_default();
+    match new {
+        Some(new) => rows.insert(uuid, new),
+        None => rows.remove(&uuid),
     }
+}
 
-    fn row(&self, words: &Words) -> Row {
-        match self {
-            Stored::Shared(row, _) => Row::clone(row),
-            Stored::Packed(bytes, _) => words.unpack(bytes).expect("these words have packed it"),
-        }
-    }
-
-    /// Bytes of JSON of the row and its identity.
-    fn weight(&self) -> usize {
-        const UUID: usize = 36;
-        match self {
-            Stored::Shared(_, length) => length.saturating_add(UUID),
-            Stored::Packed(_, length) => usize::from(*length).saturating_add(UUID),
-        }
-    }
+/// Returns the bytes of JSON of a row and its UUID.
+fn size_of_json(row: &Row) -> u32 {
+    let mut json = Counter(uuid::fmt::Hyphenated::LENGTH);
+    serde_json::to_writer(&mut json, row).expect("a row has string keys");
+    json.0.try_into().unwrap_or(u32::MAX)
 }
 
 /// A writer that only counts bytes.

@@ -10,7 +10,7 @@
 //! After a reconnect a monitor requests only the changes since the last transaction it knows. Its
 //! reader gets a snapshot if the server no longer has them. With an older server, which has no
 //! `monitor_cond_since`, the session uses `monitor_cond` or, if that is missing too, `monitor`. A
-//! monitor with conditions needs one of the first two.
+//! monitor with conditions needs one of the first two, and one of whole rows the last.
 //!
 //! A monitor's *replica* is its copy of the rows (`client/replica.rs`), and its *mailbox* queues
 //! events for the reader. If the session has the only reference to a mailbox, the reader is gone.
@@ -31,7 +31,7 @@ use uuid::Uuid;
 use weft_untrusted::Allowance;
 
 use crate::client::leader::{self, Leader};
-use crate::client::replica::Replica;
+use crate::client::replica::{Replica, Updates};
 use crate::error::Error;
 use crate::json::{Json as _, Node};
 use crate::jsonrpc::{self, Received};
@@ -58,6 +58,7 @@ pub(super) enum Command {
     },
     Monitor {
         tables: Vec<MonitorTable>,
+        updates: Updates,
         reply: ReplyTo<Arc<Mailbox>>,
     },
     Lock {
@@ -347,7 +348,11 @@ impl Session {
                 self.pending
                     .insert(id, Pending::Transact { operations, reply });
             }
-            Command::Monitor { tables, reply } => {
+            Command::Monitor {
+                tables,
+                updates,
+                reply,
+            } => {
                 if let Err(error) = self.check_names(&tables) {
                     let _ = reply.send(Err(error));
                     return;
@@ -355,7 +360,7 @@ impl Session {
                 let id = self.next_id;
                 let monitor = MonitorState {
                     tables,
-                    replica: Replica::bounded(self.replica_bytes_max),
+                    replica: Replica::new(updates, self.replica_bytes_max),
                     last_id: Uuid::nil(),
                     mailbox: Arc::default(),
                     reply: Some(reply),
@@ -576,7 +581,10 @@ impl Session {
         let Some(monitor) = self.monitors.get(&id) else {
             return;
         };
-        let method = self.method;
+        let method = match monitor.replica.updates {
+            Updates::Differences => self.method,
+            Updates::WholeRows => Method::Plain,
+        };
         let mut requests = serde_json::Map::new();
         for table in &monitor.tables {
             let mut request = serde_json::Map::new();

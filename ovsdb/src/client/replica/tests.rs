@@ -47,27 +47,27 @@ fn content(rows: impl IntoIterator<Item = RowChange>) -> Content {
     .collect()
 }
 
-fn stored(replica: &Replica) -> Content {
-    let mut content = Content::new();
-    for (table, rows) in &replica.tables {
-        for (uuid, row) in rows {
-            let row = row.row(&replica.words);
-            content.insert((table.to_string(), *uuid), row);
+fn follow(content: &mut Content, changes: Vec<RowChange>) {
+    for change in changes {
+        let key = (change.table.to_string(), change.uuid);
+        match change.row {
+            Some(row) => drop(content.insert(key, (*row).clone())),
+            None => drop(content.remove(&key)),
         }
     }
-    content
 }
 
 #[test]
-fn a_copy_with_a_limit_keeps_only_long_rows_parsed() {
-    for (length, references) in [(10, 1), (60_000, 1), (u16::MAX.into(), 2)] {
-        let mut replica = Replica::bounded(Some(usize::MAX));
-        let row = json!({"initial": {"name": "x".repeat(length)}});
-        let updates = json!({"Zoo": {Uuid::from_u128(1).to_string(): row}});
-        let changes = replica.apply(&updates, &schema()).expect("it fits");
-        let row = changes[0].row.as_ref().expect("a row");
-        assert_eq!(Arc::strong_count(row), references);
-        assert_eq!(replica.apply(&updates, &schema()), Ok(Vec::new()));
+fn whole_rows_are_passed_on_and_not_kept() {
+    let update = |change: Value| json!({"Zoo": {Uuid::from_u128(1).to_string(): change}});
+    let mut replica = Replica::new(Updates::WholeRows, None);
+    let mut apply = |change| replica.apply(&update(change), &schema());
+    let changes = apply(json!({"new": {"name": "x"}})).expect("it fits");
+    assert_eq!(changes[0].row.as_ref().map(Arc::strong_count), Some(1));
+    apply(json!({"modify": {"name": "y"}})).expect_err("it has not asked for differences");
+    // Only the first deletion is a change.
+    for expected in [1, 0] {
+        assert_eq!(apply(json!({"old": {}})).map(|it| it.len()), Ok(expected));
     }
 }
 
@@ -103,15 +103,19 @@ proptest! {
             ("monitor", json!(["Zoo", 0, {"Zoo": {"columns": columns}}])),
             ("monitor_cond", json!(["Zoo", 1, {"Zoo": {"columns": columns, "where": only_large}}])),
             ("monitor_cond_since", json!(["Zoo", 2, {"Zoo": {"columns": columns}}, Uuid::nil()])),
+            ("monitor", json!(["Zoo", 3, {"Zoo": {"columns": columns}}])),
         ];
-        let mut replicas = [None, Some(usize::MAX), None].map(Replica::bounded);
-        for ((method, params), replica) in monitors.into_iter().zip(&mut replicas) {
+        let limited = |updates| Replica::new(updates, Some(usize::MAX));
+        let replicas = [Replica::default(), limited(Updates::Differences), Replica::default(), limited(Updates::WholeRows)];
+        let mut replicas = replicas.map(|it| (it, Content::new()));
+        for ((method, params), (replica, seen)) in monitors.into_iter().zip(&mut replicas) {
             let Value::Array(params) = params else { unreachable!("written above") };
             reader.receive(&mut zoo.core, Message::Request { method: method.into(), params, id: json!(1) }, zoo.now);
             let Some(Message::Response { result: Ok(result), .. }) = messages(&mut reader).pop() else {
                 panic!("{method} is granted");
             };
-            replica.apply(if method == "monitor_cond_since" { &result[2] } else { &result }, &schema).expect("initial");
+            let updates = if method == "monitor_cond_since" { &result[2] } else { &result };
+            follow(seen, replica.apply(updates, &schema).expect("initial"));
         }
         let mailbox = Arc::new(Mailbox::default());
         let table = MonitorTable::new("Zoo").columns(columns).condition([Condition::new("size", Function::Greater, 4)]);
@@ -127,23 +131,18 @@ proptest! {
             for message in messages(&mut reader) {
                 let Message::Notification { params, .. } = message else { panic!("only updates: {message:?}") };
                 let number = usize::try_from(params[0].as_u64().expect("our id")).expect("small");
-                replicas[number].apply(params.last().expect("updates"), &schema).expect("an update fits");
+                let (replica, seen) = &mut replicas[number];
+                follow(seen, replica.apply(params.last().expect("updates"), &schema).expect("an update fits"));
             }
-            for (number, replica) in replicas.iter().enumerate() {
-                prop_assert_eq!(stored(replica), expected(&zoo, number == 1), "monitor {}", number);
+            for (number, (_, seen)) in replicas.iter().enumerate() {
+                prop_assert_eq!(seen, &expected(&zoo, number == 1), "monitor {}", number);
             }
             mailbox.push(Event::Disconnected { reason: "the end of what there is".to_owned() });
             loop {
                 match futures::executor::block_on(mailbox.next()).expect("open") {
                     Event::Disconnected { .. } => break,
                     Event::Snapshot(rows) => local = content(rows),
-                    Event::Changes(rows) => for change in rows {
-                        let key = (change.table.to_string(), change.uuid);
-                        match change.row {
-                            Some(row) => drop(local.insert(key, (*row).clone())),
-                            None => drop(local.remove(&key)),
-                        }
-                    }
+                    Event::Changes(rows) => follow(&mut local, rows),
                 }
             }
             prop_assert_eq!(&local, &expected(&zoo, true), "in process");
@@ -230,11 +229,17 @@ fn a_row_that_a_message_lists_twice_is_refused() {
 
 #[test]
 fn a_limited_copy_counts_its_current_rows_and_refuses_more_than_the_limit() {
+    [Updates::Differences, Updates::WholeRows]
+        .into_iter()
+        .for_each(exceed_the_limit);
+}
+
+fn exceed_the_limit(updates: Updates) {
     let schema = schema();
     let update =
         |number: u128, change: Value| json!({"Zoo": {Uuid::from_u128(number).to_string(): change}});
     let insert = |number| update(number, json!({"insert": {"name": "x".repeat(50)}}));
-    let mut replica = Replica::bounded(Some(250));
+    let mut replica = Replica::new(updates, Some(250));
     // Two rows of about a hundred bytes fit, however many were deleted before. A third one does
     // not.
     for _ in 0..5 {

@@ -67,9 +67,17 @@ impl Client {
     }
 
     fn monitor(&mut self) -> oneshot::Receiver<Result<Arc<Mailbox>, Error>> {
+        self.monitor_with(Updates::Differences)
+    }
+
+    fn monitor_with(&mut self, updates: Updates) -> oneshot::Receiver<Result<Arc<Mailbox>, Error>> {
         let (reply, answer) = oneshot::channel();
         let tables = vec![MonitorTable::new("Zoo").columns(["name"])];
-        self.session.command(Command::Monitor { tables, reply });
+        self.session.command(Command::Monitor {
+            tables,
+            updates,
+            reply,
+        });
         answer
     }
 }
@@ -155,6 +163,21 @@ fn an_old_server_gets_older_monitor_requests() {
     }
     let mailbox = answer.try_recv().expect("answered").expect("granted");
     assert!(matches!(event(&mailbox), Event::Snapshot(rows) if rows.len() == 1));
+}
+
+#[test]
+fn a_monitor_of_whole_rows_requests_them_on_each_connection() {
+    let mut client = Client::new();
+    let _answer = client.monitor_with(Updates::WholeRows);
+    for _ in 0..2 {
+        client.connect();
+        let [(method, _, id)] = &client.sent()[..] else {
+            panic!("one request")
+        };
+        assert_eq!(method, "monitor");
+        client.answer(id, Ok(row("new", "A"))).expect("fits");
+        client.session.disconnected("pulled the plug");
+    }
 }
 
 #[test]
@@ -405,6 +428,7 @@ fn unknown_tables_and_columns_are_errors_without_a_request() {
     ] {
         let (reply, mut answer) = oneshot::channel();
         client.session.command(Command::Monitor {
+            updates: Updates::Differences,
             tables: vec![table],
             reply,
         });
