@@ -47,6 +47,16 @@ fn content(rows: impl IntoIterator<Item = RowChange>) -> Content {
     .collect()
 }
 
+fn stored(replica: &Replica) -> Content {
+    let mut content = Content::new();
+    for (table, rows) in &replica.rows {
+        for (uuid, row) in rows {
+            content.insert((table.to_string(), *uuid), Row::clone(row));
+        }
+    }
+    content
+}
+
 fn follow(content: &mut Content, changes: Vec<RowChange>) {
     for change in changes {
         let key = (change.table.to_string(), change.uuid);
@@ -55,6 +65,15 @@ fn follow(content: &mut Content, changes: Vec<RowChange>) {
             None => drop(content.remove(&key)),
         }
     }
+}
+
+#[test]
+fn a_row_that_equals_its_copy_is_no_change() {
+    let mut replica = Replica::new(Updates::Differences, Some(usize::MAX));
+    let updates = json!({"Zoo": {Uuid::from_u128(1).to_string(): {"initial": {"name": "x"}}}});
+    let changes = replica.apply(&updates, &schema()).expect("it fits");
+    assert_eq!(changes[0].row.as_ref().map(Arc::strong_count), Some(2));
+    assert_eq!(replica.apply(&updates, &schema()), Ok(Vec::new()));
 }
 
 #[test]
@@ -134,8 +153,11 @@ proptest! {
                 let (replica, seen) = &mut replicas[number];
                 follow(seen, replica.apply(params.last().expect("updates"), &schema).expect("an update fits"));
             }
-            for (number, (_, seen)) in replicas.iter().enumerate() {
+            for (number, (replica, seen)) in replicas.iter().enumerate() {
                 prop_assert_eq!(seen, &expected(&zoo, number == 1), "monitor {}", number);
+                if replica.updates == Updates::Differences {
+                    prop_assert_eq!(&stored(replica), seen, "copy of monitor {}", number);
+                }
             }
             mailbox.push(Event::Disconnected { reason: "the end of what there is".to_owned() });
             loop {
