@@ -42,7 +42,7 @@ impl SwitchPort {
         {
             return None;
         }
-        let is_held_to_all = match &*self.security {
+        let is_held_to_all = match &*self.other_security {
             [] => true,
             [entry] => {
                 let hosts = ips.iter().map(|ip| IpNet::from(*ip));

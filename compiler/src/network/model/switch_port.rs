@@ -1,5 +1,6 @@
 //! The parsed form of logical switch ports.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ pub(crate) struct SwitchPort {
     pub(crate) addresses: Box<[(Mac, Vec<IpAddr>)]>,
     /// True if `addresses` has `unknown`: the port receives frames to MACs that no port has.
     pub(crate) takes_unknown: bool,
-    /// Empty if port security is off.
-    pub(crate) security: Box<[Security]>,
+    /// True if port security allows exactly its only MAC with its IP addresses, as for a pod.
+    pub(crate) is_held_to_own: bool,
     /// True for the port that connects a node's own network stack, its *host*, to the cluster.
     pub(crate) is_host: bool,
     /// `None` if it has none of them.
@@ -33,6 +34,9 @@ pub(crate) struct SwitchPort {
 /// The settings of a [`SwitchPort`] that few ports have.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct RareSettings {
+    /// Empty if port security is off, or the port [is held](SwitchPort::is_held_to_own) to its own
+    /// addresses.
+    pub(crate) other_security: Vec<Security>,
     pub(crate) nest: Option<Nest>,
     pub(crate) localnet: Option<Localnet>,
     /// How the controller probes this host. `None` if it does not.
@@ -49,6 +53,7 @@ pub(crate) struct RareSettings {
 
 impl RareSettings {
     const NONE: &RareSettings = &RareSettings {
+        other_security: Vec::new(),
         nest: None,
         localnet: None,
         probes: None,
@@ -79,10 +84,57 @@ impl SwitchPort {
             .flat_map(|(mac, ips)| ips.iter().map(move |ip| (*mac, *ip)))
     }
 
+    /// Returns the entries of port security. Empty if it is off.
+    pub(crate) fn security(&self) -> Cow<'_, [Security]> {
+        match self.is_held_to_own {
+            true => self.own_security().into_iter().collect(),
+            false => Cow::Borrowed(&self.other_security),
+        }
+    }
+
+    pub(crate) fn has_security(&self) -> bool {
+        self.is_held_to_own || !self.other_security.is_empty()
+    }
+
+    /// Sets port security. `addresses` must not change afterwards, except by [`Self::keep_only`].
+    pub(crate) fn set_security(&mut self, mut entries: Vec<Security>) {
+        self.is_held_to_own = self.own_security().is_some_and(|own| entries == [own]);
+        if self.is_held_to_own {
+            entries.clear();
+        }
+        if entries != self.other_security {
+            let rare = RareSettings {
+                other_security: entries,
+                ..RareSettings::clone(self)
+            };
+            self.rare = rare.boxed();
+        }
+    }
+
+    /// Replaces the addresses. Port security still allows what it has allowed.
+    pub(crate) fn keep_only(&mut self, addresses: Vec<(Mac, Vec<IpAddr>)>) {
+        let security = self.security().into_owned();
+        self.addresses = addresses.into();
+        self.set_security(security);
+    }
+
+    /// Returns the entry that allows exactly the port's addresses, if it has one MAC and any IP
+    /// address.
+    fn own_security(&self) -> Option<Security> {
+        let [(mac, ips)] = &*self.addresses else {
+            return None;
+        };
+        (!ips.is_empty()).then(|| Security {
+            mac: *mac,
+            networks: ips.iter().copied().map(IpNet::from).collect(),
+            ..Security::default()
+        })
+    }
+
     /// Returns true if the port has `unknown`, or port security allows more than its own addresses.
     pub(crate) fn has_unlisted_addresses(&self) -> bool {
         let is_listed = |network: &IpNet| self.ips().any(|(_, ip)| IpNet::from(ip) == *network);
-        let mut allowed = self.security.iter().flat_map(|entry| &entry.networks);
+        let mut allowed = self.other_security.iter().flat_map(|entry| &entry.networks);
         self.takes_unknown || !allowed.all(is_listed)
     }
 
@@ -93,7 +145,7 @@ impl SwitchPort {
 
     /// Returns true if port security lets the port send from any IP address.
     pub(crate) fn is_unguarded(&self) -> bool {
-        self.security.is_empty() || self.security.iter().any(|entry| entry.networks.is_empty())
+        !self.has_security() || self.other_security.iter().any(|it| it.networks.is_empty())
     }
 }
 
@@ -177,3 +229,39 @@ pub(crate) struct Localnet {
 
 /// The option that limits the rate at which a port sends.
 pub(crate) const QOS_MAX_RATE: &str = "qos_max_rate";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::model::address::parse_security;
+
+    #[test]
+    fn port_security_is_what_was_set_even_after_the_port_has_lost_an_address() {
+        let mac = Mac([0x0a, 0x58, 10, 0, 0, 3]);
+        for (text, is_held_to_own) in [
+            ("0a:58:0a:00:00:03 10.0.0.3", true),
+            ("0a:58:0a:00:00:03 10.0.0.3/24", false),
+            ("0a:58:0a:00:00:03 10.0.0.3 10.0.0.4", false),
+            ("0a:58:0a:00:00:04 10.0.0.3", false),
+            ("0a:58:0a:00:00:03", false),
+        ] {
+            let mut port = SwitchPort {
+                kind: PortKind::Interface,
+                name: "web".into(),
+                switch: Uuid::nil(),
+                addresses: [(mac, vec![[10, 0, 0, 3].into()])].into(),
+                takes_unknown: false,
+                is_held_to_own: false,
+                is_host: false,
+                rare: None,
+            };
+            let entries = parse_security(text).expect("valid");
+            port.set_security(entries.clone());
+            assert_eq!(port.rare.is_none(), is_held_to_own, "{text}");
+            assert_eq!(port.security(), entries, "{text}");
+            port.keep_only(vec![(mac, Vec::new())]);
+            assert_eq!(port.security(), entries, "{text}");
+            assert!(port.has_security() && !port.is_held_to_own, "{text}");
+        }
+    }
+}

@@ -76,6 +76,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         }
     }
     let rare = RareSettings {
+        other_security: Vec::new(),
         nest,
         localnet,
         probes: probes(reader, &row),
@@ -89,14 +90,14 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         switch,
         addresses: Box::default(),
         takes_unknown: false,
-        security: Box::default(),
+        is_held_to_own: false,
         is_host: row.options.is_true(keys::HOST),
         rare: rare.boxed(),
     };
     let mut has_bare_mac = false;
     if kind != PortKind::Router {
         has_bare_mac = read_addresses(reader, &row, &mut parsed);
-        parsed.security = read_security(reader, &row);
+        parsed.set_security(read_security(reader, &row));
         note_aliases(reader, port, &parsed);
         // A parent may also list the address of a virtual port, which is no conflict.
         let claimed = parsed.addresses.iter();
@@ -316,7 +317,7 @@ fn probes(reader: &mut Reader<'_>, row: &PortRow) -> Option<Arc<ProbeOptions>> {
 
 /// Records the addresses of a port that may use several, for hairpins of load balancers.
 fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
-    let secured = port.security.iter().flat_map(|it| &it.networks);
+    let secured = port.other_security.iter().flat_map(|it| &it.networks);
     let secured = secured.filter(|it| it.prefix_len() == it.max_prefix_len());
     let all = || {
         port.ips()
@@ -332,7 +333,7 @@ fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
     }
 }
 
-fn read_security(reader: &mut Reader<'_>, row: &PortRow) -> Box<[Security]> {
+fn read_security(reader: &mut Reader<'_>, row: &PortRow) -> Vec<Security> {
     let mut security = Vec::with_capacity(row.port_security.len());
     for text in row.port_security.iter() {
         match address::parse_security(text) {
@@ -346,7 +347,7 @@ fn read_security(reader: &mut Reader<'_>, row: &PortRow) -> Box<[Security]> {
         // by allowing only the zero MAC, which no port has.
         security.push(Security::default());
     }
-    security.into()
+    security
 }
 
 /// Returns the port without the MACs and addresses that belong to other ports. Returns `None` for a
@@ -406,7 +407,7 @@ pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<
     }
     let mut owned = read.claimed;
     if *addresses != *owned.addresses {
-        Arc::make_mut(&mut owned).addresses = addresses.into();
+        Arc::make_mut(&mut owned).keep_only(addresses);
     }
     Some(owned)
 }

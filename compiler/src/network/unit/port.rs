@@ -143,7 +143,7 @@ fn compile_at(
             &unit.here,
         );
     }
-    if derived.is_none() || switch_port.security.is_empty() {
+    if derived.is_none() || !switch_port.has_security() {
         port_security::compile(unit.draft, unit.datapath, unit.port, &unit.here);
     }
     unit.derived = derived;

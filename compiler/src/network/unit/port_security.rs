@@ -32,7 +32,7 @@ pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, 
         here,
     };
     flows.admit(priority::SOURCE_MAC, &Expr::True);
-    for entry in &port.security {
+    for entry in port.security().iter() {
         match entry.networks.is_empty() {
             true => flows.any_address_of(entry),
             false => flows.networks_of(entry),
@@ -75,13 +75,13 @@ impl Flows<'_> {
     /// Adds the flows that check the source MAC of these frames.
     fn admit(&mut self, priority: u16, frames: &Expr) {
         let (port, stage) = (self.port, Stage::LsInCheckPortSec);
-        if port.security.is_empty() {
+        if !port.has_security() {
             let behind = Stage::LsInPreAcl;
             let past = behind.enter();
             let all = inport(port.name.clone()) & self.to_peers() & frames.clone();
             self.add(stage, priority, all, vec![past]);
         }
-        let mut macs = Vec::from_iter(port.security.iter().map(macs_of));
+        let mut macs = Vec::from_iter(port.security().iter().map(macs_of));
         macs.dedup();
         for mac in macs {
             let matches = self.sent_by(mac) & self.to_peers() & frames.clone();
@@ -190,7 +190,8 @@ impl Flows<'_> {
         let stage = Stage::LsOutCheckPortSec;
         let to = outport(self.port.name.clone());
         let output = || vec![Action::Output];
-        let macs: Vec<Mac> = self.port.security.iter().map(|entry| entry.mac).collect();
+        let security = self.port.security();
+        let macs: Vec<Mac> = security.iter().map(|entry| entry.mac).collect();
         // The switch has chosen this port by its `addresses`, so the destination MAC normally needs
         // no check. It does if the port has `unknown`, or a MAC that `port_security` does not list.
         let is_mac_open = !macs.is_empty()
@@ -204,7 +205,7 @@ impl Flows<'_> {
             let foreign = Symbol::EthMcast.is(0) & to.clone();
             self.add(stage, priority::TO_FOREIGN_MAC, foreign, vec![Action::Drop]);
         }
-        for entry in &self.port.security {
+        for entry in security.iter() {
             let to = match is_mac_open {
                 true => to.clone() & Symbol::EthDst.is(macs_of(entry)),
                 false if macs.iter().any(|mac| *mac != entry.mac) => {
@@ -248,7 +249,7 @@ impl Flows<'_> {
                 self.add(stage, priority, to & Predicate::Arp, output());
             }
         }
-        if self.port.security.is_empty() {
+        if security.is_empty() {
             self.add(stage, priority::TO_PORT, to, output());
         }
     }

@@ -51,7 +51,7 @@ pub(super) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
         port_security::admit_tagged(draft, datapath, &port, &here);
         // Ports with a MAC that follows from their address share their checks (`derived.rs`).
         // Tagged frames miss those, so the port needs its own.
-        if derived_port(reader, &port).is_some() && !port.security.is_empty() {
+        if derived_port(reader, &port).is_some() && port.has_security() {
             port_security::compile(draft, datapath, &port, &here);
         }
     }
