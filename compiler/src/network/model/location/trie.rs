@@ -4,7 +4,7 @@
 //! A trie node stands for a prefix, and has two children for its halves. It counts the routes for
 //! exactly that prefix, and a leaf lists the ports that have its address. Each trie node also has a
 //! [`Sum`], which says on which cluster node the addresses below it are. The highest trie nodes
-//! with [`Sum::Node`] are the location prefixes.
+//! with a single [`Sum::node`] are the location prefixes.
 //!
 //! A sum depends on the longest route above the trie node. So a trie node stores one sum for each
 //! [`Decision`] that such a route can make, and a new short route recomputes no sum below itself.
@@ -13,6 +13,7 @@
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
+use weft_schema::internal::SmallMap;
 
 use super::Fact;
 use crate::network::node::NodeName;
@@ -71,27 +72,31 @@ const DECISIONS: [Decision; 4] = [
 ];
 
 /// Summary of the addresses below a trie node. *Free* addresses may be sent to any node.
+///
+/// Except for the constants, it is an index of `Trie::names`: there are addresses on that cluster
+/// node, and otherwise only free ones. An enum would take twice the space.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Sum {
-    /// Only free addresses.
-    Nothing,
-    /// Addresses on one cluster node, and otherwise only free ones. The number indexes
-    /// `Trie::names`.
-    Node(u32),
-    /// Addresses that normal routing must handle, and otherwise only free ones.
-    Static,
-    /// Addresses on several cluster nodes, or a mix of `Node` and `Static`. The prefix must be
-    /// split.
-    Many,
-}
+struct Sum(u32);
 
 impl Sum {
+    /// Only free addresses.
+    const NOTHING: Sum = Sum(u32::MAX);
+    /// Addresses that normal routing must handle, and otherwise only free ones.
+    const STATIC: Sum = Sum(u32::MAX - 1);
+    /// Addresses on several cluster nodes, or on one beside static ones. The prefix must be split.
+    const MANY: Sum = Sum(u32::MAX - 2);
+
     fn with(self, other: Sum) -> Sum {
         match (self, other) {
-            (Sum::Nothing, sum) | (sum, Sum::Nothing) => sum,
+            (Sum::NOTHING, sum) | (sum, Sum::NOTHING) => sum,
             (left, right) if left == right => left,
-            _ => Sum::Many,
+            _ => Sum::MANY,
         }
+    }
+
+    /// Returns the number of the only cluster node.
+    fn node(self) -> Option<u32> {
+        (self.0 < Sum::MANY.0).then_some(self.0)
     }
 }
 
@@ -99,43 +104,44 @@ impl Sum {
 struct TrieNode {
     /// Indexes in `Trie::nodes`. 0 means no child, because the root is never one.
     children: [u32; 2],
+    /// `None` if there are none, as in most inner nodes.
+    facts: Option<Box<Facts>>,
+    /// The summary of this subtree for each [`Decision`] of the routes above it.
+    sums: [Sum; DECISIONS.len()],
+}
+
+/// The counts of the facts about exactly one prefix.
+#[derive(Default, PartialEq, Debug)]
+struct Facts {
     connected: u32,
     statics: u32,
     discards: u32,
     switched: u32,
-    /// The ports that have this address, each with the number of its cluster node. Sorted.
-    owners: Vec<(Uuid, u32)>,
-    /// The summary of this subtree for each [`Decision`] of the routes above it.
-    sums: [Sum; DECISIONS.len()],
+    /// By the port that has this address, and the number of its cluster node.
+    owners: SmallMap<(Uuid, u32), u32>,
 }
 
 impl TrieNode {
     fn new() -> TrieNode {
         TrieNode {
             children: [0, 0],
-            connected: 0,
-            statics: 0,
-            discards: 0,
-            switched: 0,
-            owners: Vec::new(),
-            sums: [Sum::Nothing; DECISIONS.len()],
+            facts: None,
+            sums: [Sum::NOTHING; DECISIONS.len()],
         }
     }
 
     fn is_idle(&self) -> bool {
-        self.children == [0, 0]
-            && self.connected == 0
-            && self.statics == 0
-            && self.discards == 0
-            && self.switched == 0
-            && self.owners.is_empty()
+        self.children == [0, 0] && self.facts.is_none()
     }
 
     /// Returns the decision for this prefix: that of its own routes, or else the one from `above`.
     /// Among its own routes, a switched subnet comes first, then a connected network, a static
     /// route, and a route that discards.
     fn decision(&self, above: Decision) -> Decision {
-        match (self.switched, self.connected, self.statics, self.discards) {
+        let Some(own) = &self.facts else {
+            return above;
+        };
+        match (own.switched, own.connected, own.statics, own.discards) {
             (0, 0, 0, 0) => above,
             (0, 0, 0, _) => Decision::Discarded,
             (0, 0, ..) | (1.., ..) => Decision::Static,
@@ -147,16 +153,21 @@ impl TrieNode {
     /// changes no decision.
     fn is_repeated(&self, fact: &Fact, is_added: bool) -> bool {
         let others = |count: u32| count > u32::from(!is_added);
-        match fact {
-            Fact::Static(_) => others(self.statics),
-            Fact::Discarded(_) => others(self.discards),
+        match (fact, &self.facts) {
+            (Fact::Static(_), Some(own)) => others(own.statics),
+            (Fact::Discarded(_), Some(own)) => others(own.discards),
             _ => false,
         }
     }
 
+    /// Returns the ports that have this address, each with the number of its cluster node. Sorted.
+    fn owners(&self) -> impl Iterator<Item = &(Uuid, u32)> {
+        self.facts.iter().flat_map(|it| it.owners.keys())
+    }
+
     fn is_double(&self) -> bool {
-        let first = self.owners.first().map(|(row, _)| row);
-        self.owners.iter().any(|(row, _)| Some(row) != first)
+        let first = self.owners().next().map(|(row, _)| row);
+        self.owners().any(|(row, _)| Some(row) != first)
     }
 }
 
@@ -271,31 +282,26 @@ impl<const BITS: u8> Trie<BITS> {
             Fact::At(_, node, _) | Fact::Host(_, node, _) => self.number(node),
             _ => 0,
         };
+        let step = |count: &mut u32| {
+            *count = count.saturating_add_signed(if is_added { 1 } else { -1 });
+        };
         let node = self.node_mut(index);
+        let own = node.facts.get_or_insert_default();
         if let Fact::At(.., row) | Fact::Host(.., row) = fact {
-            let owner = (*row, number);
-            match (node.owners.binary_search(&owner), is_added) {
-                (Ok(place) | Err(place), true) => {
-                    // Nearly every address has one owner.
-                    node.owners.reserve_exact(1);
-                    node.owners.insert(place, owner);
-                }
-                (Ok(place), false) => drop(node.owners.remove(place)),
-                (Err(_), false) => {}
+            let count = own.owners.get_or_insert((*row, number), 0);
+            step(count);
+            if *count == 0 {
+                own.owners.remove(&(*row, number));
             }
         }
-        let count = match fact {
-            Fact::Connected(_) | Fact::Host(..) => &mut node.connected,
-            Fact::Static(_) => &mut node.statics,
-            Fact::Discarded(_) => &mut node.discards,
-            Fact::Switched(_) => &mut node.switched,
-            Fact::At(..) => return,
-        };
-        *count = if is_added {
-            *count + 1
-        } else {
-            count.saturating_sub(1)
-        };
+        match fact {
+            Fact::Connected(_) | Fact::Host(..) => step(&mut own.connected),
+            Fact::Static(_) => step(&mut own.statics),
+            Fact::Discarded(_) => step(&mut own.discards),
+            Fact::Switched(_) => step(&mut own.switched),
+            Fact::At(..) => {}
+        }
+        node.facts.take_if(|it| **it == Facts::default());
     }
 
     /// Recomputes the sums from the end of `path` towards the root, and prunes empty trie nodes.
@@ -321,17 +327,17 @@ impl<const BITS: u8> Trie<BITS> {
         let node = self.node(index);
         let decision = node.decision(above);
         let missing = match decision {
-            Decision::Static => Sum::Static,
+            Decision::Static => Sum::STATIC,
             // Addresses without a route must stay out of location prefixes, so that the sender's
             // node reports the error. Those near a port are exempt. Otherwise each small network
             // that is added would change the prefixes of its node on all nodes.
-            Decision::NoRoute if depth < usize::from(BITS - NEIGHBOURHOOD) => Sum::Static,
-            Decision::NoRoute | Decision::Connected | Decision::Discarded => Sum::Nothing,
+            Decision::NoRoute if depth < usize::from(BITS - NEIGHBOURHOOD) => Sum::STATIC,
+            Decision::NoRoute | Decision::Connected | Decision::Discarded => Sum::NOTHING,
         };
         if depth == usize::from(BITS) {
-            return match (decision, node.owners.first()) {
-                (Decision::Connected, Some((_, number))) => Sum::Node(*number),
-                (Decision::Discarded, Some(_)) => Sum::Static,
+            return match (decision, node.owners().next()) {
+                (Decision::Connected, Some((_, number))) => Sum(*number),
+                (Decision::Discarded, Some(_)) => Sum::STATIC,
                 _ => missing,
             };
         }
@@ -362,9 +368,7 @@ impl<const BITS: u8> Trie<BITS> {
         VISITS.set(VISITS.get() + 1);
         let node = self.node(index);
         match node.sums[above as usize] {
-            Sum::Nothing | Sum::Static => {}
-            Sum::Node(number) => found.push((here, number)),
-            Sum::Many => {
+            Sum::MANY => {
                 let decision = node.decision(above);
                 for side in [0, 1] {
                     let child = node.children[side];
@@ -374,12 +378,13 @@ impl<const BITS: u8> Trie<BITS> {
                     let below = here.child(side);
                     if here.length >= at.length || at.bit(here.length) == side {
                         self.collect(child, below, decision, at, found);
-                    } else if let Sum::Node(number) = self.node(child).sums[decision as usize] {
+                    } else if let Some(number) = self.node(child).sums[decision as usize].node() {
                         // This is a sibling of the path, so nothing below it can change.
                         found.push((below, number));
                     }
                 }
             }
+            sum => found.extend(sum.node().map(|number| (here, number))),
         }
     }
 
