@@ -219,7 +219,7 @@ macro_rules! table {
     /// Router ports with a name.
     relation RouterPortsNamed(name: Arc<str>) -> Uuid;
     /// Address sets with a name.
-    relation AddressSetsNamed(name: Arc<str>) -> Uuid;
+    sparse AddressSetsNamed(name: Arc<str>) -> Uuid;
     /// Groups of switch ports with a name.
     relation PortGroupsNamed(name: Arc<str>) -> Uuid;
     /// Meters with a name.
@@ -247,7 +247,7 @@ macro_rules! table {
     /// Switch ports of type `router` that name a router port.
     relation SwitchSides(router_port: Arc<str>) -> Uuid;
     /// Configured MACs that name a router port.
-    relation MacBindingsOf(router_port: Arc<str>) -> Uuid;
+    sparse MacBindingsOf(router_port: Arc<str>) -> Uuid;
     /// All known nodes.
     relation Nodes -> NodeName;
     /// Nodes with a `system-id`.
@@ -261,7 +261,7 @@ macro_rules! table {
     /// Nodes in a topology zone, according to the ports of their hosts.
     relation NodesInZone(zone: Arc<str>) -> NodeName;
     /// Sets and routers that list a load balancer directly, not in a group.
-    relation HoldersOf(balancer: Uuid) -> Holder;
+    sparse HoldersOf(balancer: Uuid) -> Holder;
     /// Sets and routers that list a group of load balancers.
     relation HoldersOfGroup(group: Uuid) -> Holder;
     /// Groups that list a load balancer.
@@ -388,7 +388,7 @@ macro_rules! table {
     /// length.
     relation ConnectedSizes(router: Uuid) -> IpNet;
     /// Reasons why a switch can be in no plain domain.
-    relation Obstacles(switch: Uuid) -> Obstacle;
+    sparse Obstacles(switch: Uuid) -> Obstacle;
     /// Localnet ports of a switch.
     relation LocalnetsOf(switch: Uuid) -> Uuid;
     /// The component that a datapath is in.
@@ -446,7 +446,7 @@ macro_rules! table {
     /// Routes of a router with the same next hop.
     sparse RoutesVia(router: Uuid, next_hop: IpAddr) -> Uuid;
     /// Routes through a router port.
-    relation RoutesThrough(port: Uuid) -> Uuid;
+    sparse RoutesThrough(port: Uuid) -> Uuid;
     /// Prefixes of a router's static routes that do not apply to every packet: they go by source or
     /// by route table, or count on one node alone.
     relation PartialRoutes(router: Uuid) -> IpNet;
@@ -494,7 +494,7 @@ macro_rules! table {
     /// Nodes with a port of a switch that is in no subnet.
     relation NodesOfNoSubnet(switch: Uuid) -> NodeName;
     /// Nodes with a port of a switch that may send from any address.
-    relation NodesUnguarded(switch: Uuid) -> NodeName;
+    sparse NodesUnguarded(switch: Uuid) -> NodeName;
     /// Nodes with a port in a subnet that needs flows of its own, because its MAC and addresses do
     /// not follow from one number.
     relation NodesApart(switch: Uuid, subnet: IpNet) -> NodeName;
@@ -532,7 +532,7 @@ macro_rules! table {
     /// Those switches of a set whose ports may use addresses that they do not list.
     relation OpenSwitchesOf(set: Uuid) -> Uuid;
     /// Networks of a router port that are reached by switching, not by location.
-    relation SwitchedNetworks(port: Uuid) -> IpNet;
+    sparse SwitchedNetworks(port: Uuid) -> IpNet;
     /// Location prefixes of a node in the domain of a router.
     relation LocationPrefixes(router: Uuid, node: NodeName) -> IpNet;
     /// Addresses that two ports of the domain of a router have, or that have a host route within a
@@ -632,11 +632,11 @@ macro_rules! table {
     // Access control.
 
     /// Nodes with a port of a group.
-    relation NodesOfGroup(group: Uuid) -> NodeName;
+    sparse NodesOfGroup(group: Uuid) -> NodeName;
     /// Switches with a port of a group.
     relation SwitchesOfGroup(group: Uuid) -> Uuid;
     /// Switches with a port of a group that has no identity.
-    relation UnidentifiedOf(group: Uuid) -> Uuid;
+    sparse UnidentifiedOf(group: Uuid) -> Uuid;
     /// Ports of a group with an identity.
     relation PortsOfGroupWith(group: Uuid, identity: identity::Identity) -> Uuid;
     /// True if northd selects the members of a group by their labels alone.
@@ -659,7 +659,7 @@ macro_rules! table {
     /// ACLs that name a set of addresses.
     relation AclsNaming(set: acl::AddressSet) -> Uuid;
     /// The ways in which ACLs recognize the members of a group: by address, or by identity.
-    relation UsesOf(group: Uuid) -> acl::Recognition;
+    sparse UsesOf(group: Uuid) -> acl::Recognition;
     /// Adds the addresses of a port to those address sets of its groups that ACLs name. Demands its
     /// flows for the ACLs of its groups.
     computed SetMember(port: Uuid) -> () = acl::row::set_member;

@@ -176,6 +176,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
             .iter()
             .all(|it| reader.is(cell::IsIdentified(*it)));
     register_with_sets(reader, acl, &read);
+    read.owners.shrink_to_fit();
     read.logical_forms.shrink_to_fit();
     read.terms.shrink_to_fit();
     Some(Arc::new(read))
