@@ -109,9 +109,9 @@ pub mod internal {
 
     /// Adds the policy that would allow a traced connection, if a NetworkPolicy denies it. `labels`
     /// takes the namespace and the name of a pod.
-    pub fn add_remedy<'a>(
+    pub fn add_remedy(
         snapshot: &mut Facts,
-        labels: impl Fn(&str, &str) -> Option<&'a BTreeMap<String, String>>,
+        labels: impl Fn(&str, &str) -> Option<BTreeMap<String, String>>,
     ) {
         let policy = snapshot
             .network

@@ -34,9 +34,9 @@ pub(crate) enum Party {
 impl Denial {
     /// Returns the policy. `labels` takes the namespace and the name of a pod. `None` if a pod has
     /// no labels, because the policy would then allow its whole namespace.
-    pub(crate) fn remedy<'a>(
+    pub(crate) fn remedy(
         &self,
-        labels: impl Fn(&str, &str) -> Option<&'a BTreeMap<String, String>>,
+        labels: impl Fn(&str, &str) -> Option<BTreeMap<String, String>>,
     ) -> Option<Policy> {
         let [subject, peer] = [&self.subject, &self.peer].map(|party| match party {
             Party::Pod {
@@ -44,7 +44,7 @@ impl Denial {
                 name,
                 workload,
             } => {
-                let selector = Selector::like(labels(namespace, name)?);
+                let selector = Selector::like(&labels(namespace, name)?);
                 let selector = Some(selector).filter(|it| !it.labels.is_empty())?;
                 Some((Peer::Pods(namespace.clone(), selector), workload.clone()))
             }

@@ -30,10 +30,11 @@ impl Index {
             wanted.filter(|it| labels.get(it.0) == Some(it.1)).count()
         };
         let pods = self.labels.pods_in(namespace);
+        let pods = pods.map(|(pod, labels)| (pod, labels.to_set()));
         let nearest = pods.min_by_key(|(pod, has)| Reverse((shared(has), pod.starts_with(name))));
         let wanted = selected(&selector);
         let none = format!("It selects {wanted}, which no pod in {namespace} has.");
-        Some(match nearest {
+        Some(match &nearest {
             Some((pod, has)) if shared(has) == selector.len() => format!(
                 "It selects {wanted}. {namespace}/{pod} matches, but is not ready, has no address, or lacks the target port."
             ),
@@ -68,8 +69,8 @@ impl Index {
 
 /// Returns the labels of a pod. `None` if there is no such pod.
 #[must_use]
-pub fn labels_of_pod<'a>(index: &'a Index, namespace: &str, name: &str) -> Option<&'a LabelSet> {
-    index.labels.of_pod(&PodId::new(namespace, name))
+pub fn labels_of_pod(index: &Index, namespace: &str, name: &str) -> Option<LabelSet> {
+    Some(index.labels.of_pod(&PodId::new(namespace, name))?.to_set())
 }
 
 /// Returns the names of the first ports of the pods that match a selector such as `app=web`.

@@ -159,7 +159,7 @@ impl Index {
             .unwrap_or(Protocol::Tcp);
         let pods = self.labels.pods_in(namespace);
         let selector = LabelSelector::all_of(&service.selector);
-        let pods = pods.filter(|(_, labels)| selector.matches(labels));
+        let pods = pods.filter(|(_, labels)| selector.matches(*labels));
         let mut listeners = Vec::new();
         for pod in BTreeSet::from_iter(pods.map(|it| it.0)) {
             let number = match (number, declared.and_then(|it| it.target_port.as_ref())) {

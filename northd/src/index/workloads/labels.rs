@@ -13,6 +13,7 @@
 //! Invariant: every pod is here, whether it has a port or not.
 
 mod namespace;
+mod pod_labels;
 mod selector;
 mod text;
 
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use weft_schema::internal::SmallSet;
 
 use self::namespace::Namespace;
+use self::pod_labels::PodLabels;
 use super::identity::Digest;
 use crate::index::objects::id::PodId;
 
@@ -69,7 +71,7 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        if namespace.labels_of(pod) == Some(labels) {
+        if namespace.labels_of(pod).is_some_and(|it| it == labels) {
             return;
         }
         let before = namespace.selectors_of(pod).clone();
@@ -115,7 +117,7 @@ impl Labels {
     }
 
     /// The labels of a pod.
-    pub(crate) fn of_pod(&self, pod: &PodId) -> Option<&LabelSet> {
+    pub(crate) fn of_pod(&self, pod: &PodId) -> Option<&PodLabels> {
         self.namespaces.get(&pod.namespace)?.labels_of(pod)
     }
 
@@ -136,7 +138,7 @@ impl Labels {
     }
 
     /// The pods of a namespace, each with its labels.
-    pub(crate) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&str, &LabelSet)> {
+    pub(crate) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&str, &PodLabels)> {
         let namespace = self.namespaces.get(namespace);
         namespace.into_iter().flat_map(Namespace::labelled)
     }

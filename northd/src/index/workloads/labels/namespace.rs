@@ -9,16 +9,17 @@ use std::sync::Arc;
 use weft_schema::internal::{SmallMap, SmallSet};
 
 use super::SelectorId;
+use super::pod_labels::PodLabels;
 use super::selector::{Anchor, LabelSelector, LabelSet};
 use crate::index::objects::id::PodId;
 use crate::index::workloads::identity::Digest;
 
 #[derive(Debug, Default)]
 pub(super) struct Namespace {
-    pods: SmallMap<PodId, Arc<LabelSet>>,
-    groups: SmallMap<Arc<LabelSet>, Group>,
+    pods: SmallMap<PodId, Arc<PodLabels>>,
+    groups: SmallMap<Arc<PodLabels>, Group>,
     /// Groups under each anchor of their labels.
-    by_anchor: SmallSet<(Anchor, Arc<LabelSet>)>,
+    by_anchor: SmallSet<(Anchor, Arc<PodLabels>)>,
     selectors: SmallSet<(Anchor, SelectorId)>,
     /// Number of selectors that are about this namespace alone.
     pub(super) own_selectors: usize,
@@ -38,7 +39,7 @@ impl Namespace {
         self.pods.keys()
     }
 
-    pub(super) fn labelled(&self) -> impl Iterator<Item = (&str, &LabelSet)> {
+    pub(super) fn labelled(&self) -> impl Iterator<Item = (&str, &PodLabels)> {
         self.pods
             .iter()
             .map(|(pod, labels)| (&*pod.name, &**labels))
@@ -52,7 +53,7 @@ impl Namespace {
         Some(self.pods.get_key_value(pod)?.0)
     }
 
-    pub(super) fn labels_of(&self, pod: &PodId) -> Option<&LabelSet> {
+    pub(super) fn labels_of(&self, pod: &PodId) -> Option<&PodLabels> {
         self.pods.get(pod).map(Arc::as_ref)
     }
 
@@ -77,24 +78,25 @@ impl Namespace {
         labels: &LabelSet,
         matches: impl Fn(&SelectorId) -> bool,
     ) {
-        let known = self.groups.get_key_value(labels);
+        let (listed, labels) = (labels, PodLabels::of(labels));
+        let known = self.groups.get_key_value(&labels);
         let is_new = known.is_none();
-        let labels = known.map_or_else(|| Arc::new(labels.clone()), |(it, _)| Arc::clone(it));
+        let labels = known.map_or_else(|| Arc::new(labels), |(it, _)| Arc::clone(it));
         if is_new {
             let under = |anchor| {
                 let selectors = self.selectors.iter_from((anchor, SelectorId(0)));
                 selectors.take_while(move |(it, _)| *it == anchor)
             };
-            let candidates = Anchor::of(&labels).flat_map(under);
+            let candidates = Anchor::of(labels.iter()).flat_map(under);
             let selectors = candidates.map(|(_, id)| *id).filter(matches);
             let group = Group {
-                digest: Digest::of(&labels),
+                digest: Digest::of(listed),
                 pods: SmallSet::from_iter([pod.clone()]),
                 selectors: selectors.collect(),
             };
             self.groups.insert(Arc::clone(&labels), group);
             self.by_anchor
-                .extend(Anchor::of(&labels).map(|it| (it, Arc::clone(&labels))));
+                .extend(Anchor::of(labels.iter()).map(|it| (it, Arc::clone(&labels))));
         } else if let Some(group) = self.groups.get_mut(&labels) {
             group.pods.insert(pod.clone());
         }
@@ -113,7 +115,7 @@ impl Namespace {
             return;
         }
         self.groups.remove(&labels);
-        for anchor in Anchor::of(&labels) {
+        for anchor in Anchor::of(labels.iter()) {
             self.by_anchor.remove(&(anchor, Arc::clone(&labels)));
         }
     }
@@ -126,7 +128,7 @@ impl Namespace {
         let mut pods = Vec::new();
         for labels in self.candidates(selector) {
             if let Some(group) = self.groups.get_mut(&labels)
-                && selector.matches(&labels)
+                && selector.matches(&*labels)
             {
                 group.selectors.insert(id);
                 pods.extend(group.pods.iter().cloned());
@@ -165,7 +167,7 @@ impl Namespace {
     }
 
     /// Labels of the groups that have one of the selector's anchors.
-    fn candidates(&self, selector: &LabelSelector) -> Vec<Arc<LabelSet>> {
+    fn candidates(&self, selector: &LabelSelector) -> Vec<Arc<PodLabels>> {
         let with = |anchor: Anchor| {
             let groups = self.by_anchor.iter_from((anchor, Arc::default()));
             groups.map_while(move |(it, labels)| (*it == anchor).then(|| Arc::clone(labels)))

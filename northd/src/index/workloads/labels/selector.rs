@@ -10,6 +10,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 /// Labels of an object.
 pub(crate) type LabelSet = BTreeMap<String, String>;
 
+/// Labels that a selector can be compared with.
+pub(crate) trait HasLabels {
+    /// Returns the value of a label.
+    fn label(&self, key: &str) -> Option<&str>;
+}
+
+impl HasLabels for LabelSet {
+    fn label(&self, key: &str) -> Option<&str> {
+        self.get(key).map(String::as_str)
+    }
+}
+
 /// Conditions on the labels of one object; all of them must hold. Without any, every object
 /// matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -125,7 +137,7 @@ impl LabelSelector {
         Self::read(&valid).unwrap_or_default()
     }
 
-    pub(crate) fn matches(&self, labels: &LabelSet) -> bool {
+    pub(crate) fn matches(&self, labels: &impl HasLabels) -> bool {
         self.requirements.iter().all(|it| it.is_met_by(labels))
     }
 
@@ -144,16 +156,16 @@ impl LabelSelector {
 }
 
 impl Requirement {
-    fn is_met_by(&self, labels: &LabelSet) -> bool {
+    fn is_met_by(&self, labels: &impl HasLabels) -> bool {
+        let has_one_of = |key, values: &Values| {
+            let is_listed = |own| values.binary_search_by(|it| it.as_str().cmp(own)).is_ok();
+            labels.label(key).is_some_and(is_listed)
+        };
         match self {
-            Self::In(key, values) => labels
-                .get(key)
-                .is_some_and(|it| values.binary_search(it).is_ok()),
-            Self::Exists(key) => labels.contains_key(key),
-            Self::NotIn(key, values) => labels
-                .get(key)
-                .is_none_or(|it| values.binary_search(it).is_err()),
-            Self::DoesNotExist(key) => !labels.contains_key(key),
+            Self::In(key, values) => has_one_of(key, values),
+            Self::Exists(key) => labels.label(key).is_some(),
+            Self::NotIn(key, values) => !has_one_of(key, values),
+            Self::DoesNotExist(key) => labels.label(key).is_none(),
         }
     }
 }
@@ -270,9 +282,10 @@ impl Anchor {
     }
 
     /// The anchors of an object with these labels.
-    pub(super) fn of(labels: &LabelSet) -> impl Iterator<Item = Self> + '_ {
-        let of_label =
-            |(key, value): (&String, &String)| [Self::new(key, None), Self::new(key, Some(value))];
-        std::iter::once(Self::NONE).chain(labels.iter().flat_map(of_label))
+    pub(super) fn of<'a>(
+        labels: impl Iterator<Item = (&'a str, &'a str)>,
+    ) -> impl Iterator<Item = Self> {
+        let of_label = |(key, value)| [Self::new(key, None), Self::new(key, Some(value))];
+        std::iter::once(Self::NONE).chain(labels.flat_map(of_label))
     }
 }

@@ -221,7 +221,7 @@ proptest! {
                 let matches = |(pod, labels): &(&PodId, &LabelSet)| {
                     let mut of_namespace = namespaces.get(&*pod.namespace).cloned().unwrap_or_default();
                     of_namespace.insert(NAME_LABEL.to_owned(), pod.namespace.to_string());
-                    selector.covers(&pod.namespace, &of_namespace) && selector.pods.matches(labels)
+                    selector.covers(&pod.namespace, &of_namespace) && selector.pods.matches(*labels)
                 };
                 let expected: BTreeSet<PodId> =
                     pods.iter().filter(matches).map(|(pod, _)| pod.clone()).collect();

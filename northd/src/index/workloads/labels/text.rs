@@ -64,6 +64,7 @@ const OPERATORS: [(&str, &str); 5] = [
 
 #[cfg(test)]
 mod tests {
+    use super::super::LabelSet;
     use super::*;
 
     #[test]
@@ -82,7 +83,7 @@ mod tests {
             ("tier in (a", None),
         ] {
             let selector = LabelSelector::parse(text);
-            let found = selector.map(|it| it.matches(&labels.clone().into()));
+            let found = selector.map(|it| it.matches(&LabelSet::from(labels.clone())));
             assert_eq!(found, expected, "{text}");
         }
     }
