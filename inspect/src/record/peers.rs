@@ -46,7 +46,9 @@ pub(super) struct Peers {
     present: KeyedSet<Uuid, Arc<Peer>>,
     /// With those that linger.
     by_name: KeyedSet<str, Arc<Peer>>,
-    /// By address, by the time at which the peer has left or [`PRESENT`], and by row.
+    /// One present peer of an address. Most addresses have no other.
+    main_holders: KeyedSet<IpAddr, Holder>,
+    /// The other peers: by address, by the time at which they have left or [`PRESENT`], and by row.
     by_address: BTreeMap<(IpAddr, u64, Uuid), Arc<Peer>>,
     /// Names of ports, with those that linger.
     by_ofport: FxHashMap<NodeName, SmallMap<Ofport, Arc<str>>>,
@@ -62,6 +64,10 @@ pub(super) struct Peers {
     /// The oldest first, each with its time.
     lingering: VecDeque<(u64, Left)>,
 }
+
+/// A peer, and the position of one of its addresses.
+#[derive(Debug)]
+struct Holder(Arc<Peer>, usize);
 
 #[derive(Debug, Default)]
 struct Group {
@@ -96,6 +102,13 @@ impl HasKey<Uuid> for Peer {
 impl HasKey<str> for Peer {
     fn key(&self) -> &str {
         &self.port
+    }
+}
+
+impl HasKey<IpAddr> for Holder {
+    #[expect(clippy::indexing_slicing, reason = "a peer's addresses never change")]
+    fn key(&self) -> &IpAddr {
+        &self.0.addresses[self.1]
     }
 }
 
@@ -229,9 +242,18 @@ impl Peers {
     }
 
     fn insert(&mut self, peer: Arc<Peer>) {
-        for address in &peer.addresses {
-            let key = (*address, PRESENT, peer.row);
-            self.by_address.insert(key, Arc::clone(&peer));
+        for (position, address) in peer.addresses.iter().enumerate() {
+            match self.main_holders.get(address) {
+                None => drop(
+                    self.main_holders
+                        .insert(Holder(Arc::clone(&peer), position)),
+                ),
+                Some(main) if main.0.row == peer.row => {}
+                Some(_) => {
+                    let key = (*address, PRESENT, peer.row);
+                    self.by_address.insert(key, Arc::clone(&peer));
+                }
+            }
         }
         if let Some(identity) = peer.identity {
             let groups = self.by_identity.entry(identity).or_default();
@@ -246,6 +268,12 @@ impl Peers {
     fn remove(&mut self, peer: Arc<Peer>, now_ms: u64) {
         self.older.remove(&peer.row);
         for address in &peer.addresses {
+            if self
+                .main_holder(address)
+                .is_some_and(|it| it.row == peer.row)
+            {
+                self.main_holders.remove(address);
+            }
             self.by_address.remove(&(*address, PRESENT, peer.row));
             let key = (*address, now_ms, peer.row);
             self.by_address.insert(key, Arc::clone(&peer));
@@ -284,11 +312,17 @@ impl Peers {
     /// those that had left by then come last.
     pub(super) fn holders(&self, address: IpAddr, at_ms: u64) -> impl Iterator<Item = &Arc<Peer>> {
         let [first, middle] = [0, at_ms].map(|time| (address, time, Uuid::nil()));
-        let later = self
-            .by_address
-            .range(middle..=(address, PRESENT, Uuid::max()));
-        let earlier = self.by_address.range(first..middle).rev();
-        later.chain(earlier).map(|(_, peer)| peer)
+        let main = self.main_holder(&address);
+        let of_main = (address, PRESENT, main.map_or(Uuid::nil(), |it| it.row));
+        let before_main = self.by_address.range(middle..of_main);
+        let after_main = (self.by_address).range(of_main..=(address, PRESENT, Uuid::max()));
+        let rest = after_main.chain(self.by_address.range(first..middle).rev());
+        let before_main = before_main.map(|(_, peer)| peer);
+        before_main.chain(main).chain(rest.map(|(_, peer)| peer))
+    }
+
+    fn main_holder(&self, address: &IpAddr) -> Option<&Arc<Peer>> {
+        Some(&self.main_holders.get(address)?.0)
     }
 
     pub(super) fn node_with(&self, address: IpAddr) -> Option<&Arc<Peer>> {
@@ -388,3 +422,38 @@ const LINGER_MS: u64 = 180_000;
 const RESOLVED: usize = 512;
 /// The bit that every identity has in packets.
 const IDENTITY_MARK: u64 = 1 << 40;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_holders_of_an_address_have_one_order_whichever_came_first() {
+        let set = |peers: &mut Peers, number: u128, is_present: bool, now_ms| {
+            let uuid = Uuid::from_u128(number);
+            let row = PortRow {
+                uuid,
+                name: format!("p{number}").into(),
+                addresses: ["0a:00:00:00:00:01 10.0.0.1"].into_iter().collect(),
+                ..PortRow::default()
+            };
+            let row = is_present.then(|| Arc::new(row));
+            peers.apply_row(&RowUpdate::LogicalSwitchPort(uuid, row), now_ms);
+        };
+        let holders = |peers: &Peers, at_ms| {
+            let holders = peers.holders([10, 0, 0, 1].into(), at_ms);
+            Vec::from_iter(holders.map(|it| it.row.as_u128()))
+        };
+        for order in [[1, 2, 3], [2, 3, 1], [3, 1, 2]] {
+            let mut peers = Peers::default();
+            for number in order {
+                set(&mut peers, number, true, 0);
+            }
+            assert_eq!(holders(&peers, 0), [1, 2, 3]);
+            set(&mut peers, 2, false, 10);
+            set(&mut peers, 4, true, 10);
+            assert_eq!(holders(&peers, 5), [2, 1, 3, 4]);
+            assert_eq!(holders(&peers, 15), [1, 3, 4, 2]);
+        }
+    }
+}
