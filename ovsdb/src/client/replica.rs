@@ -7,6 +7,7 @@
 //! Must not: trust an update. One that does not fit the copy is an error, not a panic.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::BuildHasher as _;
 use std::io;
 use std::sync::Arc;
 
@@ -22,9 +23,10 @@ use crate::schema::{DatabaseSchema, TableSchema};
 pub(super) struct Replica {
     pub(super) updates: Updates,
     /// Empty with [`Updates::WholeRows`].
-    rows: Tables<Arc<Row>>,
-    /// Bytes of JSON of each row. Empty if `rows` is enough and there is no limit.
-    sizes: Tables<u32>,
+    rows: BTreeMap<Arc<str>, HashMap<Uuid, Arc<Row>>>,
+    /// Bytes of JSON of each row, by a hash of its table and UUID. The hash has a random key, so a
+    /// server cannot aim at a collision. Empty if `rows` is enough and there is no limit.
+    sizes: HashMap<[u8; 8], u32>,
     /// The sum of `sizes`.
     bytes: usize,
     /// Most bytes of JSON that the rows may take. `None` means no limit.
@@ -40,8 +42,6 @@ pub(crate) enum Updates {
     /// All its columns. The client keeps only the size of each row.
     WholeRows,
 }
-
-type Tables<T> = BTreeMap<Arc<str>, HashMap<Uuid, T>>;
 
 impl Replica {
     /// An empty copy with a limit on its size, in bytes of JSON.
@@ -100,7 +100,11 @@ impl Replica {
                         if self.bytes_max.is_some() {
                             self.count(name, uuid, row.as_deref())?;
                         }
-                        replace(&mut self.rows, name, uuid, row.clone()) != row
+                        let rows = self.rows.entry(Arc::clone(name)).or_default();
+                        match &row {
+                            Some(row) => rows.insert(uuid, Arc::clone(row)).as_ref() != Some(row),
+                            None => rows.remove(&uuid).is_some(),
+                        }
                     }
                     Updates::WholeRows => self.count(name, uuid, row.as_deref())? || row.is_some(),
                 };
@@ -123,7 +127,11 @@ impl Replica {
     /// If all rows together exceed the limit.
     fn count(&mut self, table: &Arc<str>, uuid: Uuid, row: Option<&Row>) -> Result<bool, String> {
         let new = row.map(size_of_json);
-        let old = replace(&mut self.sizes, table, uuid, new);
+        let key = self.sizes.hasher().hash_one((table, uuid)).to_le_bytes();
+        let old = match new {
+            Some(new) => self.sizes.insert(key, new),
+            None => self.sizes.remove(&key),
+        };
         let bytes = |size: Option<u32>| size.map_or(0, |it| it.try_into().unwrap_or(usize::MAX));
         self.bytes = (self.bytes.saturating_sub(bytes(old))).saturating_add(bytes(new));
         match self.bytes_max.filter(|most| self.bytes > *most) {
@@ -132,15 +140,6 @@ impl Replica {
             )),
             None => Ok(old.is_some()),
         }
-    }
-}
-
-/// Sets or removes the value of a row, and returns the one before.
-fn replace<T>(tables: &mut Tables<T>, table: &Arc<str>, uuid: Uuid, new: Option<T>) -> Option<T> {
-    let rows = tables.entry(Arc::clone(table)).or_default();
-    match new {
-        Some(new) => rows.insert(uuid, new),
-        None => rows.remove(&uuid),
     }
 }
 
