@@ -337,7 +337,7 @@ mod tests {
         }
         let bytes = [size(ovsdb::Task::run), size(openflow::Task::run)];
         assert!(
-            bytes.as_flattened().iter().sum::<usize>() <= 14_500,
+            bytes.as_flattened().iter().sum::<usize>() <= 11_800,
             "{bytes:?}"
         );
     }

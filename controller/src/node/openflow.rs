@@ -136,9 +136,10 @@ impl Task {
         }
     }
 
+    /// Boxes its rare steps, such as a TLS handshake, so that the task does not keep their space.
     async fn serve(&mut self) {
         if let Some(tls) = &self.tls {
-            tls.expect(&self.spec.openflow("")).await;
+            Box::pin(tls.expect(&self.spec.openflow(""))).await;
         }
         if let Some(track) = &self.track {
             let began = recording::session_began(self.probe, self.spec.charge.term());
@@ -152,9 +153,8 @@ impl Task {
                     _ => {}
                 }
                 let delivery = self.mailboxes.flows.take().await;
-                self.deliver(delivery, &mut queue).await;
+                Box::pin(self.deliver(delivery, &mut queue)).await;
             };
-            // Boxed, so that the task does not keep the space of a TLS handshake.
             let connecting = Box::pin(Connection::connect(
                 &remote,
                 self.tls.as_ref(),
@@ -182,13 +182,13 @@ impl Task {
                         self.log_unreachable(&remote, &reason);
                     }
                     self.waiting.clear();
-                    self.handle(Event::Disconnected, &mut queue).await;
+                    Box::pin(self.handle(Event::Disconnected, &mut queue)).await;
                 }
                 Err(error) => self.log_unreachable(&remote, &error.to_string()),
             }
             self.link = Link::Down;
             self.reporter.report(Report::Link(Link::Down)).await;
-            self.pause().await;
+            Box::pin(self.pause()).await;
         }
     }
 

@@ -108,7 +108,7 @@ impl Task {
     async fn follow(&mut self, connection: &Connection) {
         let mut backoff = Backoff::new();
         loop {
-            match monitor_without_copy(connection, Chassis::monitored()).await {
+            match Box::pin(monitor_without_copy(connection, Chassis::monitored())).await {
                 Ok(monitor) => {
                     backoff.connected(Instant::now());
                     self.watch(connection, monitor).await;
@@ -147,7 +147,7 @@ impl Task {
                     if let Some(answers) = instructions.switch_answers {
                         vouch(connection, answers).await;
                     }
-                    self.instruct(instructions).await
+                    Box::pin(self.instruct(instructions)).await
                 }
                 () = sleep_until(deadline) => vec![Event::Tick],
             };
@@ -155,7 +155,8 @@ impl Task {
                 if let Event::Database(changes) = &event {
                     self.log(changes);
                 }
-                let (effects, mut claims) = self.handle(event).await;
+                // Boxed, so that a waiting task keeps no space for the handling of an event.
+                let (effects, mut claims) = Box::pin(self.handle(event)).await;
                 for effect in effects {
                     match effect {
                         Effect::Transact(operations) => {

@@ -74,7 +74,7 @@ impl Task {
             turn: Claim::new(Arc::clone(&self.shared.turns)),
             lull: Lull::new(self.probe),
         };
-        let mut verdict = self.handle(Event::Connected, &mut talk.queue).await;
+        let mut verdict = Box::pin(self.handle(Event::Connected, &mut talk.queue)).await;
         loop {
             if let Verdict::Close(reason) = verdict {
                 return reason;
@@ -108,7 +108,8 @@ impl Task {
                 let deadline = deadlines.into_iter().flatten().min();
                 self.wake(talk, deadline.unwrap_or(now + limit)).await
             };
-            verdict = self.react(wake, talk).await;
+            // Boxed, so that a waiting task keeps no space for the handling of an event.
+            verdict = Box::pin(self.react(wake, talk)).await;
         }
     }
 
