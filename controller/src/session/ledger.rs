@@ -207,7 +207,7 @@ where
     pub fn installed(&self, key: &V::Key) -> Option<&Arc<V>> {
         let own = self.current.get(key).or_else(|| self.installed.get(key));
         own.map(|entry| &entry.0)
-            .or_else(|| self.layers.installed(key))
+            .or_else(|| self.layers.installed(key, self.desired.contains(key)))
     }
 
     /// Discards the installed entries, because the switch is about to be read.
@@ -376,8 +376,9 @@ where
     /// Marks a change as applied.
     pub fn applied(&mut self, change: &Change<V>) {
         self.foreign.remove(change.key());
-        self.layers.uninstall(change.key());
         self.split(change.key());
+        let is_own = self.desired.contains(change.key());
+        self.layers.uninstall(change.key(), is_own);
         match change {
             Change::Put { entry, .. } => self.install(Arc::clone(entry)),
             Change::Remove(key) => drop(self.installed.remove(key)),
@@ -432,7 +433,7 @@ where
     pub fn distrust(&mut self, key: &V::Key) {
         self.split(key);
         self.installed.remove(key);
-        self.layers.uninstall(key);
+        self.layers.uninstall(key, self.desired.contains(key));
         self.foreign.insert(key.clone());
         self.dirty.mark([key]);
     }

@@ -76,17 +76,18 @@ impl<K: Clone + Ord + Hash, V> Layers<K, V> {
         self.all.iter().find_map(|it| it.layer.get(key))
     }
 
-    /// Returns the entry of a key that the switch has, even if the key is hidden.
-    pub(super) fn installed(&self, key: &K) -> Option<&Arc<V>> {
-        let mut present = self.all.iter().filter(|it| it.may_have(key));
-        present.find_map(|it| it.layer.entries.get(key))
+    /// Returns the entry of a key that the switch has, even if the key is hidden. `is_own`: the
+    /// node wants an entry of its own with this key.
+    pub(super) fn installed(&self, key: &K, is_own: bool) -> Option<&Arc<V>> {
+        let mut all = self.all.iter();
+        all.find_map(|it| entry_of(&it.layer, key, is_own).filter(|_| it.may_have(key)))
     }
 
-    /// Notes that the switch has no layer's entry of a key.
-    pub(super) fn uninstall(&mut self, key: &K) {
+    /// Notes that the switch has no layer's entry of a key. `is_own` as for [`Layers::installed`].
+    pub(super) fn uninstall(&mut self, key: &K, is_own: bool) {
         for Tracked { layer, missing } in &mut self.all {
             if let Some(missing) = missing
-                && layer.entries.get(key).is_some()
+                && entry_of(layer, key, is_own).is_some()
             {
                 missing.insert(key.clone());
             }
@@ -228,6 +229,20 @@ impl<K: Clone + Ord + Hash, V> Tracked<K, V> {
             replaced.keys.push(key.clone());
         }
     }
+}
+
+/// Returns a layer's entry of a key, even if it is hidden. A layer hides the node's own keys, and
+/// its few hidden keys are searched much faster than its entries.
+fn entry_of<'a, K: Clone + Ord + Hash, V>(
+    layer: &'a Layer<K, V>,
+    key: &K,
+    is_own: bool,
+) -> Option<&'a Arc<V>> {
+    if is_own && !layer.hidden.contains(key) {
+        debug_assert!(layer.entries.get(key).is_none(), "an own key is visible");
+        return None;
+    }
+    layer.entries.get(key)
 }
 
 impl<K, V> Default for Layers<K, V> {
