@@ -31,7 +31,11 @@ pub(crate) async fn report(
     mut leads: watch::Receiver<bool>,
 ) {
     while leads.wait_for(|leads| *leads).await.is_ok() {
-        let (mut ports, mut pods) = (Ports::default(), stranded_pods(client.clone(), &features));
+        let mut ports = Ports {
+            dns_namespace: features.dns_service.0.clone(),
+            ..Ports::default()
+        };
+        let mut pods = stranded_pods(client.clone(), &features);
         let mut tick = tokio::time::interval(INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The first tick is immediate, and right after the start all ports are down.
@@ -75,29 +79,35 @@ struct Ports {
     hasher: RandomState,
     /// When the port of each host was last seen down.
     hosts: BTreeMap<String, Instant>,
+    dns_namespace: String,
 }
 
 impl Ports {
-    /// Takes all ports that are down now. Returns the pods among them.
+    /// Takes all ports that are down now. Returns the pods that have been down for a while, and all
+    /// that may belong to the cluster's DNS, because their eviction waits for new ones.
     fn observe(&mut self, down: impl Iterator<Item = Down>, now: Instant) -> Vec<UnattachedPod> {
-        let mut pods = Vec::new();
+        let is_long_ago = |at: &Instant| now.duration_since(*at) >= GRACE;
+        let (before, mut pods) = (std::mem::take(&mut self.pods), Vec::new());
         for port in down {
             match port {
                 Down::Host(node) => drop(self.hosts.insert(node, now)),
-                Down::Pod(pod) => pods.push(pod),
+                Down::Pod(mut pod) => {
+                    let key = self.hasher.hash_one((&pod.namespace, &pod.name, &pod.node));
+                    let since = before.get(&key).copied().unwrap_or(now);
+                    self.pods.insert(key, since);
+                    pod.is_lasting = is_long_ago(&since);
+                    if pod.is_lasting || pod.namespace == self.dns_namespace {
+                        pods.push(pod);
+                    }
+                }
             }
+        }
+        self.hosts.retain(|_, at| !is_long_ago(at));
+        for pod in &mut pods {
+            pod.is_lasting &= !self.hosts.contains_key(&pod.node);
         }
         pods.sort_unstable();
         pods.dedup();
-        let is_long_ago = |at: &Instant| now.duration_since(*at) >= GRACE;
-        self.hosts.retain(|_, at| !is_long_ago(at));
-        let before = std::mem::replace(&mut self.pods, HashMap::with_capacity(pods.len()));
-        for pod in &mut pods {
-            let key = self.hasher.hash_one((&pod.namespace, &pod.name, &pod.node));
-            let since = before.get(&key).copied().unwrap_or(now);
-            self.pods.insert(key, since);
-            pod.is_lasting = is_long_ago(&since) && !self.hosts.contains_key(&pod.node);
-        }
         pods
     }
 }
@@ -240,6 +250,19 @@ mod tests {
         assert_eq!(lasting(&mut ports, start, [180, 180], &[]), [""; 0]);
         assert_eq!(lasting(&mut ports, start, [210, 360], &down), [""; 0]);
         assert_eq!(lasting(&mut ports, start, [390, 390], &down), ["web-0"]);
+    }
+
+    #[test]
+    fn a_pod_that_has_just_gone_down_is_listed_only_in_the_namespace_of_the_dns() {
+        for (dns_namespace, listed) in [("shop", 1), ("kube-system", 0)] {
+            let mut ports = Ports {
+                dns_namespace: dns_namespace.to_owned(),
+                ..Ports::default()
+            };
+            let pods = ports.observe([pod("web-0", "n1")].into_iter(), Instant::now());
+            assert_eq!(pods.len(), listed);
+            assert!(pods.iter().all(|it| !it.is_lasting));
+        }
     }
 
     #[test]
