@@ -262,6 +262,16 @@ fn set_inputs(compiler: &mut Compiler, update: Update) {
     }
 }
 
+/// Returns the number of the engine's cells, by their row in `cells/cell.rs`.
+#[must_use]
+pub fn cell_counts(compiler: &Compiler) -> BTreeMap<&'static str, usize> {
+    let mut counts = BTreeMap::new();
+    for key in compiler.engine.keys() {
+        *counts.entry(cell::Key::NAMES[key.row()]).or_default() += 1;
+    }
+    counts
+}
+
 /// Returns whether the host of a node refuses a destination to pods, according to its set-up.
 #[must_use]
 pub fn host_blocks(compiler: &Compiler, node: &str, what: Blocked) -> bool {

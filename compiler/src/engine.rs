@@ -300,6 +300,11 @@ impl<P: Program> Engine<P> {
         self.cells.values()
     }
 
+    /// The keys of all cells, in no particular order.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = P::Key> {
+        self.cells.ids().map(|id| self.cells.key(id))
+    }
+
     /// The key of an existing cell.
     pub(crate) fn key(&self, id: CellId) -> P::Key {
         self.cells.key(id)

@@ -66,7 +66,7 @@ pub use trace::view::View;
 pub mod internal {
     pub use crate::cells::cell::{Assignments, HolderChanges};
     pub use crate::compiler::{
-        apply_update, apply_updates, bandwidth_meter, compile_updates, host_blocks,
+        apply_update, apply_updates, bandwidth_meter, cell_counts, compile_updates, host_blocks,
         is_bandwidth_meter, packed, take_assignments, take_holder_changes, whole_update,
     };
     pub use crate::edge::gateway_port::takeover::Takeover;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use serde_json::{from_value, json};
-use weft_compiler::internal::{Update, apply_updates, compile_updates};
+use weft_compiler::internal::{Update, apply_updates, cell_counts, compile_updates};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{Binding, CompiledFlow, Compiler, Node, NodeName, Ofport};
 use weft_controller::session::ledger::Ledger;
@@ -43,10 +43,10 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [2_780, 152]),
+        ("northd", [2_670, 152]),
         ("rows", [915, 47]),
-        ("observer", [860, 10]),
-        ("compiler", [5_820, 308]),
+        ("observer", [770, 10]),
+        ("compiler", [5_400, 308]),
         ("ledgers", [450, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
@@ -64,11 +64,29 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     );
 }
 
+#[test]
+fn a_further_pod_takes_no_more_cells_than_its_budget() {
+    // The same workloads with more pods, so that the cells of Services and policies do not count.
+    let [few, many] = [PODS / 5, PODS].map(|pods| {
+        let mut compiler = Compiler::new(OPTIONS);
+        apply_updates(&mut compiler, store(&translate(1, pods).1).1);
+        compile_updates(&mut compiler);
+        cell_counts(&compiler)
+    });
+    let more = |(row, count): (&&'static str, &usize)| {
+        let more = count.saturating_sub(*few.get(row).unwrap_or(&0));
+        (more > 0).then_some((*row, more))
+    };
+    let more = BTreeMap::from_iter(many.iter().filter_map(more));
+    let (cells, pods) = (more.values().sum::<usize>(), PODS - PODS / 5);
+    assert!(cells <= CELLS_MAX * pods, "for {pods} pods: {more:?}");
+}
+
 /// Starts a cluster like that of `bench/scale`: each namespace has one pod on every node, and half
 /// of its applications have a Service and a policy.
 fn costs(namespaces: usize) -> Costs {
     let mut costs = Costs::default();
-    let (_trial, rows) = costs.count("northd", || translate(namespaces));
+    let (_trial, rows) = costs.count("northd", || translate(namespaces, PODS));
     let (_database, inputs) = costs.count("rows", || store(&rows));
     let mut observer = Observer::default();
     costs.count("observer", || {
@@ -110,7 +128,7 @@ impl Costs {
     }
 }
 
-fn translate(namespaces: usize) -> (Trial, Vec<Row>) {
+fn translate(namespaces: usize, pods: usize) -> (Trial, Vec<Row>) {
     let config = Config {
         cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
         hosts: Some(HostConfig::default()),
@@ -134,7 +152,7 @@ fn translate(namespaces: usize) -> (Trial, Vec<Row>) {
     for number in 0..namespaces {
         let namespace = from_value(named(format!("ns{number}")));
         apply(Object::Namespace(namespace.unwrap()));
-        for index in 0..PODS {
+        for index in 0..pods {
             let name = format!("app{}-6f8d97c5b4-{index:05}", index % APPS);
             apply(pod(number, &name, (number + index) % PODS));
         }
@@ -198,6 +216,8 @@ fn fill(flows: &[Arc<CompiledFlow>]) -> Ledger<CompiledFlow> {
 
 /// The variable that is set in the process that runs only this test.
 const ALONE: &str = "WEFT_TEST_ALONE";
+/// Most cells of the compiler's engine for a pod.
+const CELLS_MAX: usize = 16;
 /// Most keys that a node hides in all its layers together.
 const HIDDEN_MAX: usize = 30;
 /// Namespaces of the smaller cluster. With 8, the ports of pods and hosts would need a hash table

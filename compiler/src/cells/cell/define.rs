@@ -26,8 +26,10 @@ macro_rules! define_cells {
         }
 
         impl Key {
+            /// Names of the rows in the table.
+            pub(crate) const NAMES: &[&str] = &[$(stringify!($name)),+];
             /// Number of rows in the table.
-            pub(crate) const ROWS: usize = [$(stringify!($name)),+].len();
+            pub(crate) const ROWS: usize = Key::NAMES.len();
 
             /// Place of the cell's row in the table.
             pub(crate) const fn row(&self) -> usize {
