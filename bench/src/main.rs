@@ -104,7 +104,11 @@ struct Arguments {
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(2..=100_000))]
     services: u32,
 
-    /// NetworkPolicies that are translated from scratch
+    /// Kind of the policies that are translated from scratch
+    #[arg(long, value_enum, default_value_t = policies::Kind::Kubernetes)]
+    policy_kind: policies::Kind,
+
+    /// Policies that are translated from scratch
     #[arg(long, default_value_t = 75_000, value_parser = clap::value_parser!(u32).range(100..=150_000))]
     policies: u32,
 
@@ -289,7 +293,8 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     if wanted(Measurement::Policies) {
         tokio::task::block_in_place(|| {
-            policies::from_scratch(arguments.policies, arguments.rounds, &mut report)?;
+            let kind = arguments.policy_kind;
+            policies::from_scratch((kind, arguments.policies), arguments.rounds, &mut report)?;
             policies::peers(&mut report)
         })?;
     }

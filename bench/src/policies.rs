@@ -1,6 +1,7 @@
-//! Very many NetworkPolicies: from objects to rows, and to the flows of one node. No socket and no
+//! Very many policies: from objects to rows, and to the flows of one node. No socket and no
 //! file is involved.
 
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 use weft_compiler::internal::{Update, apply_updates};
 use weft_compiler::{Compilation, Compiler, NodeName};
 use weft_northd::index::{Config, Index, Object};
-use weft_northd::internal::translate;
+use weft_northd::internal::{Resource, apply, read_manifests, translate};
 use weft_schema::internal::RowUpdate;
 use weft_schema::keys;
 
@@ -26,12 +27,26 @@ const ON_NODE: u32 = 100;
 /// Pods of each workload, where peers are counted.
 const REPLICAS: u32 = 10;
 
+/// The kind of the measured policies. Each needs a process of its own, which has no freed memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Kind {
+    /// NetworkPolicy.
+    Kubernetes,
+    /// CiliumNetworkPolicy.
+    Cilium,
+}
+
 /// Measures this many policies, then pods that are added one by one.
-pub(crate) fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> Result<()> {
+pub(crate) fn from_scratch(
+    (kind, policies): (Kind, u32),
+    rounds: u32,
+    report: &mut Report,
+) -> Result<()> {
     let namespaces = policies.div_ceil(POLICIES);
     let pods = namespaces * APPS;
+    let prefix = if kind == Kind::Cilium { "Cilium" } else { "" };
     report.title(&format!(
-        "{policies} NetworkPolicies for {pods} pods in {namespaces} namespaces"
+        "{policies} {prefix}NetworkPolicies for {pods} pods in {namespaces} namespaces"
     ))?;
     let resident = || process::memory_kib(std::process::id()).map(|(now, _)| now / 1024);
     let before = resident()?;
@@ -40,9 +55,10 @@ pub(crate) fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> R
     // Objects arrive one by one, as from a watch. Otherwise the index would reuse their memory
     // unnoticed.
     for namespace in 0..namespaces {
-        let objects = small_namespace(namespace)?;
+        let (objects, of_cilium) = small_namespace(namespace, kind)?;
         let begin = Instant::now();
         objects.into_iter().for_each(|object| index.apply(object));
+        of_cilium.into_iter().for_each(|it| apply(&mut index, it));
         to_rows += begin.elapsed();
     }
     let begin = Instant::now();
@@ -130,11 +146,29 @@ fn pod(namespace: u32, number: u32, app: u32, node: u32) -> Result<Object> {
 
 /// A namespace as in Antrea's published measurement: two workloads with two pods each. Each accepts
 /// itself, and a third policy denies the rest.
-fn small_namespace(namespace: u32) -> Result<Vec<Object>> {
+fn small_namespace(namespace: u32, kind: Kind) -> Result<(Vec<Object>, Vec<Resource>)> {
     let node = namespace * APPS / ON_NODE;
     let pods = (0..APPS).map(|number| pod(namespace, number, number % 2, node));
-    let specs = [json!({"podSelector": {}}), accepts(0, 0), accepts(1, 1)];
-    objects(namespace, pods, specs)
+    if kind == Kind::Kubernetes {
+        let specs = [json!({"podSelector": {}}), accepts(0, 0), accepts(1, 1)];
+        return Ok((objects(namespace, pods, specs)?, Vec::new()));
+    }
+    let own = [0, 1].map(|number| {
+        let app = json!({"matchLabels": {"app": format!("app{number}")}});
+        let ports = json!([{"ports": [{"port": "80", "protocol": "TCP"}]}]);
+        json!({"endpointSelector": app, "ingress": [{"fromEndpoints": [app], "toPorts": ports}]})
+    });
+    let specs = [json!({"endpointSelector": {}, "ingress": [{}]})]
+        .into_iter()
+        .chain(own);
+    let files = specs.enumerate().map(|(number, spec)| {
+        let metadata = json!({"name": format!("policy{number}")});
+        let policy = json!({"kind": "CiliumNetworkPolicy", "metadata": metadata, "spec": spec});
+        (Path::new("policy").into(), policy.to_string())
+    });
+    let (policies, problems) = read_manifests(&Vec::from_iter(files), &format!("ns{namespace}"));
+    ensure!(problems.is_empty(), "{problems:?}");
+    Ok((objects(namespace, pods, [])?, policies.objects))
 }
 
 /// A namespace with each pod on another node. Each workload but the last accepts the next one.

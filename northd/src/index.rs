@@ -29,7 +29,7 @@
 //! | load balancer address that BGP announces | `HA_Chassis_Group` `_route:ADDRESS`, likewise |
 //! | BGPPeer, BGPAdvertisement, BFDProfile, Community | none; they decide the sessions and routes of the speaker |
 //! | EgressIP | a `Port_Group`, a `Logical_Router_Policy` for each family, and a `NAT` and an `HA_Chassis_Group` for each address |
-//! | NetworkPolicy, and policies of administrators | `ACL` `np:namespace/name:…` for each rule, `Port_Group` for each selector |
+//! | NetworkPolicy, policies of administrators, and Cilium's | `ACL` `np:namespace/name:…` for each rule, `Port_Group` for each selector |
 //! | policies of other networks | none, but a problem of each |
 //! | Pod of the old network, during a migration | `Logical_Switch_Port` `_old_namespace_pod`, and a route to its node's host |
 //! | Node, if hosts take part | `Logical_Switch_Port` `_join_node`, and a `Logical_Router_Static_Route` to it |
@@ -76,6 +76,7 @@ use self::objects::id::{NetworkId, PodId, PortId};
 use self::objects::interner::Interner;
 use self::objects::object::namespace_of;
 use self::policies::Policies;
+use self::policies::cilium::Cilium;
 use self::problems::{Problems, Subject};
 use self::rows::Rows;
 use self::services::Services;
@@ -143,6 +144,7 @@ pub struct Index {
     holders: Holders,
     egress: Egress,
     policies: Policies,
+    cilium: Cilium,
     problems: Problems,
     rows: Rows,
     /// The namespaces and nodes of pods.
@@ -167,7 +169,10 @@ impl Index {
         features: Features,
         old_cidrs: Vec<IpNet>,
     ) -> Result<Self, ConfigError> {
-        let settings = Arc::new(Settings::new(config, features)?);
+        let settings = Arc::new(Settings {
+            old_cidrs: old_cidrs.clone(),
+            ..Settings::new(config, features)?
+        });
         let pools = Pools::new(Arc::clone(&settings), old_cidrs.clone());
         Ok(Self {
             own_namespace: "weft-system".to_owned(),
@@ -186,6 +191,7 @@ impl Index {
             holders: Holders::new(settings.features.watch_interval),
             egress: Egress::default(),
             policies: Policies::default(),
+            cilium: Cilium::default(),
             problems: Problems::default(),
             rows: Rows::default(),
             has_other_nodes: true,
@@ -433,6 +439,9 @@ impl Index {
         }
         pod.namespace = self.names.share(&pod.namespace);
         pod.node = pod.node.map(|it| self.names.share(&it));
+        if self.settings.features.enforces_cilium {
+            pod.label_account();
+        }
         // All tables share the ID that the pod got first.
         let id = pod.id();
         let id = self.labels.id_of(&id).cloned().unwrap_or(id);

@@ -43,6 +43,8 @@ pub mod internal {
     };
     pub use crate::index::objects::annotations::NETWORKS as SECONDARY_NETWORKS;
     pub use crate::index::policies::bystanders::{Bystanders, Likeness};
+    pub use crate::index::policies::cilium::Finding as CiliumFinding;
+    pub use crate::index::policies::cilium::selector::Conditions as CiliumSelector;
     pub use crate::index::resource::{Custom, Resource};
     pub use crate::index::row::Row;
     pub use crate::index::services::written_source_ranges;
@@ -55,6 +57,11 @@ pub mod internal {
     pub use crate::kubernetes::run::{Replica, run_replica};
     pub use crate::standalone::manifest::repository::read_manifests;
     pub use crate::standalone::run::run_from_files;
+
+    /// Like [`Index::apply`](crate::index::Index::apply), for an object of any kind.
+    pub fn apply(index: &mut crate::index::Index, object: Resource) {
+        index.apply_resource(object);
+    }
 
     /// Like [`Index::translate`](crate::index::Index::translate), with the rows as weft holds them.
     pub fn translate(index: &mut crate::index::Index) -> Vec<weft_schema::internal::RowUpdate> {

@@ -3,6 +3,7 @@
 //! Must not: be used by other programs.
 
 mod address_range;
+pub mod cilium;
 pub mod direct;
 pub mod domain_name;
 pub mod encryption;

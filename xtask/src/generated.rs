@@ -8,7 +8,7 @@
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result};
-use weft_schema::internal::kinds::{KINDS, Kind, Role};
+use weft_schema::internal::kinds::{KINDS, Kind, Role, When};
 use weft_schema::internal::settings::{SETTINGS, Setting};
 
 /// Returns the path and the text of each file.
@@ -54,8 +54,11 @@ fn watch_rules() -> String {
             "  - apiGroups: [{group:?}]\n    resources: [{plurals}]\n    verbs: [get, list, watch]\n"
         )
     };
+    // The kinds that are reported while a setting is off have a rule already.
+    let once = |kinds: &&[Kind]| kinds[0].api.when != When::Cilium(false);
     KINDS
         .chunk_by(|a, b| a.api.group == b.api.group)
+        .filter(once)
         .map(rule)
         .collect()
 }
@@ -74,9 +77,13 @@ fn kinds() -> String {
             Vec::from_iter(api.versions.iter().map(version)).join(", "),
             if api.is_optional { "yes" } else { "no" }.to_owned(),
             match role {
-                Role::Enforced(_) if api.needs_announce => {
+                Role::Enforced(_) if api.when == When::Announcing => {
                     "applies them, unless `announce` is `none`"
                 }
+                Role::Enforced(_) if api.when == When::Cilium(true) => {
+                    "applies them with `ciliumPolicies: enforce`"
+                }
+                Role::Reported(_) if api.when == When::Cilium(false) => "reports them otherwise",
                 Role::Enforced(_) => "applies them",
                 Role::Reported(_) => "reports them",
             }

@@ -270,6 +270,8 @@ macro_rules! table {
     relation NetworkRows -> Uuid;
     /// Router ports that name networks for the direct path.
     relation DirectPorts -> Uuid;
+    /// Router ports that name the networks of pods, for the classes of peers.
+    relation PodNetworkPorts -> Uuid;
     /// Router ports that make all tunnels use VXLAN.
     relation VxlanPorts -> Uuid;
     /// Rows that set a column or option that weft does not implement.
@@ -650,6 +652,10 @@ macro_rules! table {
     computed IsPlaced(group: Uuid) -> bool = acl::row::is_placed;
     /// A parsed ACL. `None` if nothing lists it, or if its policy selects no pod on any node.
     computed Acl(acl: Uuid) -> Arc<acl::Acl> = acl::row::read;
+    /// ACLs that compare the class of a peer.
+    relation ClassifyingAcls -> Uuid;
+    /// The networks of these classes, while there is such an ACL. Demands the flows of all hosts.
+    computed PeerNetworks -> Arc<acl::PeerNetworks> = acl::row::peer_networks;
     /// Demands the ACL flows of every port of a switch, because an ACL applies to all of them.
     computed PolicedSwitch(switch: Uuid) -> () = acl::row::policed_switch;
     /// ACLs that apply to these ports.

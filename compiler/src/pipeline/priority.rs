@@ -160,8 +160,16 @@ priorities! {
     }
     "the stages with ACLs, in the step of a tier" {
         HAIRPIN_SELECTED  65535 "allows a pod with a NetworkPolicy to reach itself";
+        CLASSIFY          65534 "finds the class of the peer, for a port with ACLs that compare it";
+        HOST_NOT_ISOLATED  1802 "skips the isolation by NetworkPolicies, towards the host";
         HELD_DENIED           1 "drops a held packet that the controller returns as still denied";
         HOST_TIER_END         1 "skips the namespaced tier and the default drop, towards the host";
+    }
+    "the stages with ACLs, in the step that finds the class of the peer" {
+        PEER_FORWARDED        4 "recognizes a packet that a host forwards under its own address";
+        PEER_HOST             3 "recognizes the own host";
+        PEER_NODE             2 "recognizes another node";
+        PEER_POD              1 "recognizes a pod";
     }
     "ls_in_stateful and ls_out_stateful" {
         NOTE_NEW            230 "notes for the record that the connection is new";

@@ -459,6 +459,7 @@ uses! {
     "reg0[10..11]" "switch, stages with ACLs"                     "the packet is a reply with the fields of the client's packets, and is at the client's port";
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
+    "reg0[22..25]" "switch, stages with ACLs"                     "one bit for the class of the peer: a pod, the own host, another node, the world";
     "reg0[31]"     "switch, ls_in_dns_lookup"                     "a controller replies to DNS queries";
     "reg0[16..18]" "switch, ls_out_mirror"                        "number of the port's mirrors that have been evaluated";
     "reg0[28..30]" "switch, ls_in_mirror"                         "the same";
@@ -468,7 +469,7 @@ uses! {
     "reg2"         "switch, stages with ACLs"                     "current generation of the node's ACLs";
     "xreg2"        "switch, ls_out_unsnat to ls_out_acl"          "upper half of the IPv6 source, before translation";
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";
-    "reg8"         "switch, stages with ACLs"                     "the step. 0: check the connection; 1 to 4: evaluate tier 0 to 3; 5: evaluate `allow-stateless` ACLs; 6 to 9: evaluate the tiers of `to-lport` ACLs at the sender; 15: the packet is denied";
+    "reg8"         "switch, stages with ACLs"                     "the step. 0: check the connection; 1 to 4: evaluate tier 0 to 3; 5: evaluate `allow-stateless` ACLs; 6 to 9: evaluate the tiers of `to-lport` ACLs at the sender; 10: find the class of the peer; 11: a baseline policy has passed the packet on; 15: the packet is denied";
     "reg9"         "switch, ls_in_pre_acl to ls_in_policed"       "label of the ACL that has allowed the packet before load balancing";
     "reg9[0]"      "switch, ls_in_check_port_sec"                 "the packet's length has been checked";
     "reg9[1]"      "switch, ls_in_check_port_sec"                 "the packet is longer than tunnels carry";

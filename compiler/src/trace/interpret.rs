@@ -282,8 +282,12 @@ impl Run<'_> {
                 };
                 self.outcome.connections.keep(&zone, packet, *is_blocked);
             }
-            Action::CtNat { side, address, .. } => {
-                self.translate(at, here, (*side, *address), packet, trace);
+            Action::CtNat {
+                side,
+                address,
+                ports,
+            } => {
+                self.translate(at, here, (*side, *address, *ports), packet, trace);
             }
             Action::CtLbTo {
                 backends,
@@ -373,7 +377,7 @@ impl Run<'_> {
         &mut self,
         at: &Place,
         here: Stage,
-        (side, address): (NatSide, Option<IpAddr>),
+        (side, address, ports): (NatSide, Option<IpAddr>, Option<(u16, u16)>),
         packet: &Packet,
         trace: &mut Trace,
     ) {
@@ -381,7 +385,7 @@ impl Run<'_> {
         let connections = &mut self.outcome.connections;
         let packets = match address {
             None => connections.track(&zone, packet),
-            Some(address) => connections.translate(&zone, packet, side, address),
+            Some(address) => connections.translate(&zone, packet, side, (address, ports)),
         };
         for packet in packets {
             self.follow(at, here, &packet, trace);

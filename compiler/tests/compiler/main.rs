@@ -5,6 +5,7 @@ mod advertisements;
 mod as_in_ovn;
 mod bad_rows;
 mod balancers;
+mod classes;
 mod client_acls;
 mod derived;
 mod dhcp;

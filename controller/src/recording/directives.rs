@@ -101,7 +101,7 @@ impl Form {
             Form::Domains((switch, port), rules) => {
                 let port = SendingPort::new(DatapathKey::new(switch)?, PortKey::port(port)?);
                 let rules = rules.into_iter().map(|(name, priority, id, n)| {
-                    Some((Pattern::parse(&name)?, Clause { priority, id, n }))
+                    Some((Pattern::stored(&name)?, Clause { priority, id, n }))
                 });
                 let rules = rules.collect::<Option<_>>()?;
                 Directive::Domains(DomainRules { port, rules })

@@ -231,18 +231,19 @@ rules:
   - list
   - watch
 - apiGroups:
-  - kubevirt.io
+  - cilium.io
   resources:
-  - virtualmachineinstances
+  - ciliumnetworkpolicies
+  - ciliumclusterwidenetworkpolicies
+  - ciliumcidrgroups
   verbs:
   - get
   - list
   - watch
 - apiGroups:
-  - cilium.io
+  - kubevirt.io
   resources:
-  - ciliumnetworkpolicies
-  - ciliumclusterwidenetworkpolicies
+  - virtualmachineinstances
   verbs:
   - get
   - list

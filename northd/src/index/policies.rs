@@ -7,8 +7,9 @@
 //!  Pod ─▶ labels, ports ───────────▲
 //! ```
 //!
-//! Each policy is parsed into a [`Spec`], whether it is a NetworkPolicy or one of the cluster-wide
-//! policies that administrators write. Each label selector becomes a *group*: a `Port_Group` row
+//! Each policy is parsed into a [`Spec`], whether it is a NetworkPolicy, one of the cluster-wide
+//! policies that administrators write, or one of Cilium's, which may have several (`cilium.rs`).
+//! Each label selector becomes a *group*: a `Port_Group` row
 //! with the ports of the selected pods. ACLs refer to pods only through groups. So a pod that
 //! starts or ends changes the groups that select it, and usually no ACL. The exception is a rule
 //! with a named port, if the pod is the first or last to give that name its number.
@@ -29,7 +30,9 @@
 
 mod budget;
 pub(crate) mod bystanders;
+pub(crate) mod cilium;
 mod groups;
+mod matches;
 mod named_ports;
 mod of_cluster;
 mod rules;
@@ -51,7 +54,7 @@ use self::named_ports::NamedPorts;
 use self::spec::Spec;
 use super::cluster::Cluster;
 use super::objects::annotations::field;
-use super::objects::id::{NetworkId, PodId, PolicyId, PolicyKind, PortId};
+use super::objects::id::{NetworkId, PodId, PolicyApi, PolicyId, PolicyKind, PortId};
 use super::objects::object::{ClusterPolicy, Pod, namespace_of};
 use super::problems::{Problems, Subject};
 use super::row::Row;
@@ -80,7 +83,7 @@ pub(crate) struct Policies {
 /// One policy, and the rows that were last computed for it.
 #[derive(Debug)]
 struct Entry {
-    spec: Spec,
+    specs: Box<[Spec]>,
     /// Creation time, in seconds since the Unix epoch. 0 if the object has none, as in a file.
     created: i64,
     /// True if its rows are only evaluated for the record of connections.
@@ -96,6 +99,27 @@ struct Entry {
     /// group that only describes peers has no ACLs.
     groups: Box<[(GroupKey, Vec<Uuid>)]>,
     acls: Box<[Uuid]>,
+}
+
+/// The parts of a policy's metadata that affect its rows.
+#[derive(Clone, Debug)]
+struct Marks {
+    /// See [`Entry::created`].
+    created: i64,
+    /// The value of [`staged::ANNOTATION`].
+    staging: Option<Box<str>>,
+}
+
+impl Marks {
+    fn of(metadata: &ObjectMeta) -> Self {
+        let annotations = metadata.annotations.as_ref();
+        let staging = annotations.and_then(|it| it.get(staged::ANNOTATION));
+        let created = metadata.creation_timestamp.as_ref();
+        Self {
+            created: created.map_or(0, |it| it.0.as_second()),
+            staging: staging.map(|it| it.as_str().into()),
+        }
+    }
 }
 
 /// The pod selectors of a policy, each with its ID in [`Labels`]. Sorted for binary search.
@@ -117,10 +141,8 @@ impl Policies {
             return;
         };
         let id = PolicyId::new(PolicyKind::Network, namespace_of(metadata), name);
-        let read = spec::read(&id, policy);
-        let created = metadata.creation_timestamp.as_ref();
-        let created = created.map_or(0, |it| it.0.as_second());
-        self.put(id, (metadata, created), read, labels);
+        let (spec, problems) = spec::read(&id, policy);
+        self.put(id, &Marks::of(metadata), (vec![spec], problems), labels);
     }
 
     /// Adds or replaces a cluster-wide policy.
@@ -129,8 +151,13 @@ impl Policies {
             return;
         };
         let id = PolicyId::new(policy.kind, "", name);
-        let read = of_cluster::read(&id, policy);
-        self.put(id, (&policy.metadata, 0), read, labels);
+        let (spec, problems) = of_cluster::read(&id, policy);
+        self.put(
+            id,
+            &Marks::of(&policy.metadata),
+            (vec![spec], problems),
+            labels,
+        );
     }
 
     /// Stores a parsed policy, and marks it dirty if it has changed. It inherits the lists of rows
@@ -138,14 +165,11 @@ impl Policies {
     fn put(
         &mut self,
         id: PolicyId,
-        (metadata, created): (&ObjectMeta, i64),
-        (spec, mut problems): (Spec, Vec<Diagnostic>),
+        marks: &Marks,
+        (specs, mut problems): (Vec<Spec>, Vec<Diagnostic>),
         labels: &mut Labels,
     ) {
-        let annotation = metadata
-            .annotations
-            .as_ref()
-            .and_then(|it| it.get(staged::ANNOTATION));
+        let (annotation, created) = (marks.staging.as_deref(), marks.created);
         let is_staged = annotation.is_some_and(|it| it == "true");
         if let Some(value) = annotation.filter(|it| !is_staged && *it != "false") {
             let message = format!(
@@ -158,7 +182,7 @@ impl Policies {
             ));
         }
         if let Some(entry) = self.entries.get_mut(&id)
-            && (&entry.spec, entry.created, entry.is_staged) == (&spec, created, is_staged)
+            && (&*entry.specs, entry.created, entry.is_staged) == (&*specs, created, is_staged)
         {
             if entry.problems != problems {
                 entry.problems = problems;
@@ -166,7 +190,7 @@ impl Policies {
             }
             return;
         }
-        let selectors = spec.selectors();
+        let selectors = BTreeSet::from_iter(specs.iter().flat_map(Spec::selectors));
         let selectors = selectors
             .into_iter()
             .map(|it| (it.clone(), labels.select(it)));
@@ -179,7 +203,7 @@ impl Policies {
             }
             None => Default::default(),
         };
-        for selector in spec.named_port_selectors() {
+        for selector in specs.iter().flat_map(Spec::named_port_selectors) {
             if let Some(selector) = selectors.get(&selector) {
                 self.named_ports.add(*selector, &id, (labels, &self.groups));
             }
@@ -189,7 +213,7 @@ impl Policies {
             created,
             is_staged,
             fits: true,
-            spec,
+            specs: specs.into(),
             problems,
             selectors,
             groups,
@@ -262,7 +286,10 @@ impl Policies {
     }
 
     fn mark_dirty(&mut self, is_affected: fn(&Spec) -> bool) {
-        let affected = self.entries.iter().filter(|(_, it)| is_affected(&it.spec));
+        let affected = self
+            .entries
+            .iter()
+            .filter(|(_, it)| it.specs.iter().any(is_affected));
         self.dirty.extend(affected.map(|(id, _)| id.clone()));
     }
 
@@ -283,12 +310,18 @@ impl Policies {
             if routers != self.routers {
                 self.routers = routers;
                 let ids = self.entries.keys();
-                let of_cluster = ids.filter(|id| id.kind != PolicyKind::Network);
+                let of_cluster = ids.filter(|id| id.namespace.is_empty());
                 self.dirty.extend(of_cluster.cloned());
             }
         }
         if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
             self.mark_dirty(Spec::names_networks);
+        } else if !networks.is_empty()
+            && cluster.settings.features.enforces_cilium
+            && !cluster.settings.has_hosts()
+        {
+            // Without hosts, ACLs list the networks of pods in place of a class.
+            self.mark_dirty(Spec::names_classes);
         }
         for network in networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
@@ -376,16 +409,22 @@ impl Policies {
             );
             found.insert(0, Diagnostic::new(id.reference(), "spec", message));
         }
-        if self.dns.is_empty() && entry.spec.names_domains() {
-            let message = "has domainNames, which allow nothing without the Service of the cluster's DNS; unless that is kube-system/kube-dns, name it in dnsService (--dns-service)";
+        if self.dns.is_empty() && entry.specs.iter().any(Spec::names_domains) {
+            let names = match id.kind {
+                PolicyApi::Kubernetes(_) => "domainNames",
+                PolicyApi::Cilium => "toFQDNs",
+            };
+            let message = format!(
+                "has {names}, which allow nothing without the Service of the cluster's DNS; unless that is kube-system/kube-dns, name it in dnsService (--dns-service)"
+            );
             found.push(Diagnostic::new(id.reference(), "spec.egress", message));
         }
         problems.set(Subject::Policy(id.clone()), found);
         let mut groups: BTreeMap<GroupKey, Vec<Uuid>> = BTreeMap::new();
         let mut acls = BTreeMap::new();
-        let routers = match id.kind {
-            PolicyKind::Network => cluster.routers_of_pods(&id.namespace),
-            _ => self.routers.clone(),
+        let routers = match id.namespace.is_empty() {
+            false => cluster.routers_of_pods(&id.namespace),
+            true => self.routers.clone(),
         };
         for router in routers {
             let drafted = rules::draft(id, entry, &router, (&self.named_ports, &self.dns), cluster);
@@ -421,17 +460,14 @@ impl Policies {
 }
 
 impl PolicyId {
-    /// Returns a range of keys that contains exactly the NetworkPolicies of one namespace.
+    /// Returns a range of keys that contains exactly the policies of one namespace.
     fn all_in(namespace: &str) -> std::ops::Range<Self> {
         let first = |namespace: &str| Self::new(PolicyKind::Network, namespace, "");
         first(namespace)..first(&[namespace, "\0"].concat())
     }
 
     pub(crate) fn reference(&self) -> ObjectRef {
-        match self.kind {
-            PolicyKind::Network => ObjectRef::network_policy(&self.namespace, &self.name),
-            kind => ObjectRef::cluster_policy(kind.name(), &self.name),
-        }
+        ObjectRef::new(self.kind_name(), &self.namespace, &self.name)
     }
 }
 

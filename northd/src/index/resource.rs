@@ -5,6 +5,7 @@
 
 mod dispatch;
 
+use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 use k8s_openapi::api::networking::v1 as networking;
@@ -57,6 +58,8 @@ pub struct Custom {
 pub(crate) struct Body {
     pub(crate) metadata: ObjectMeta,
     pub(crate) spec: Value,
+    /// Only Cilium's policies have it.
+    pub(crate) specs: Value,
 }
 
 impl Custom {
@@ -94,6 +97,30 @@ impl Resource {
             Self::Network(object) => object.reference(),
             Self::Foreign(object) => object.reference(),
             Self::Custom(object) => object.reference(),
+        }
+    }
+
+    /// Returns the metadata of one of Cilium's policies, and an object with its `spec` and `specs`.
+    #[must_use]
+    pub fn cilium_policy(&self) -> Option<(&ObjectMeta, &Value)> {
+        let Self::Custom(object) = self else {
+            return None;
+        };
+        match &object.content {
+            Content::Cilium(body) => Some((&object.metadata, body)),
+            _ => None,
+        }
+    }
+
+    /// Returns the networks of a CiliumCIDRGroup. Any other object has none.
+    #[must_use]
+    pub fn grouped_networks(&self) -> &[IpNet] {
+        let Self::Custom(object) = self else {
+            return &[];
+        };
+        match &object.content {
+            Content::CidrGroup(group) => group.networks.as_deref().unwrap_or_default(),
+            _ => &[],
         }
     }
 

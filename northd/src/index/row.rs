@@ -256,11 +256,11 @@ pub(crate) fn router_mac(switch: &str) -> String {
 }
 
 /// The ports that join a switch and a router: the switch's, and the router's. `networks` and
-/// `option` are those of the router's port.
+/// `options` are those of the router's port.
 pub(crate) fn port_pair(
     (switch, router): (&str, &str),
     networks: BTreeSet<String>,
-    option: Option<(String, String)>,
+    options: impl IntoIterator<Item = (String, String)>,
     external_ids: BTreeMap<String, String>,
 ) -> (Row, Row) {
     let name = router_side_name(switch, router);
@@ -278,7 +278,7 @@ pub(crate) fn port_pair(
         name,
         mac: router_mac(switch),
         networks,
-        options: option.into_iter().collect(),
+        options: options.into_iter().collect(),
         external_ids,
         ..LogicalRouterPort::default()
     };

@@ -37,6 +37,7 @@ mod draft;
 mod endpoint;
 mod ingress;
 mod listeners;
+mod peers;
 mod reach;
 mod rows;
 mod sharing;
@@ -70,7 +71,9 @@ use super::objects::protocol::Protocol;
 use super::problems::{Problems, Subject};
 use super::settings::Settings;
 use super::topology::networks::NetworkChanges;
-use super::workloads::labels::{LabelSelector, LabelSet, Labels, PodSelector, SelectorId};
+use super::workloads::labels::{
+    LabelSelector, LabelSet, Labels, PodLabels, PodSelector, SelectorId,
+};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 pub use self::ingress::{INGRESS, LOAD_BALANCER_CLASS};
@@ -111,6 +114,8 @@ pub(crate) struct Services {
     pub(super) rows: ServiceRows,
     /// Cluster addresses of the cluster's DNS.
     dns: Vec<IpAddr>,
+    /// See [`Services::take_changed_peers`].
+    changed_peers: BTreeSet<ServiceId>,
 }
 
 /// One Service.
@@ -125,6 +130,8 @@ struct Entry {
     selector: Option<SelectorId>,
     assigned: Assigned,
     status: Status,
+    /// Empty unless Cilium's policies are enforced, which select Services by label.
+    labels: PodLabels,
 }
 
 impl Services {
@@ -146,6 +153,7 @@ impl Services {
             waiting: BTreeMap::new(),
             unstored: BTreeSet::new(),
             dns: Vec::new(),
+            changed_peers: BTreeSet::new(),
         }
     }
 
@@ -167,7 +175,16 @@ impl Services {
             true => self.exposed.insert(id.clone(), Arc::new(service.clone())),
             false => self.exposed.remove(&id),
         };
-        self.entries.entry(id.clone()).or_default().status = Status::of(service);
+        self.note_changed_peer(&id);
+        let entry = self.entries.entry(id.clone()).or_default();
+        entry.status = Status::of(service);
+        if self.settings.features.enforces_cilium {
+            entry.labels = metadata
+                .labels
+                .as_ref()
+                .map(PodLabels::of)
+                .unwrap_or_default();
+        }
         self.unstored.insert(id.clone());
         self.read(id, service, labels);
     }
@@ -239,6 +256,7 @@ impl Services {
         if !self.entries.contains_key(id) {
             return;
         }
+        self.note_changed_peer(id);
         self.set_spec(id, None, labels);
         self.rows.replace(id, Vec::new());
         let affected = self.claims.set(id, None, BTreeMap::new());
@@ -254,11 +272,17 @@ impl Services {
 
     pub(crate) fn apply_slice(&mut self, slice: &discovery::EndpointSlice) {
         let services = self.slices.apply(slice);
+        services
+            .iter()
+            .for_each(|it| self.note_changed_endpoints(it));
         self.mark_dirty(services);
     }
 
     pub(crate) fn remove_slice(&mut self, namespace: &str, name: &str) {
         let service = self.slices.remove(namespace, name);
+        service
+            .iter()
+            .for_each(|it| self.note_changed_endpoints(it));
         self.mark_dirty(service);
     }
 

@@ -29,6 +29,8 @@ pub(crate) struct Settings {
     pub(crate) external_cidrs: Vec<IpNet>,
     pub(crate) reserved_cidrs: Vec<IpNet>,
     pub(crate) namespace_cidrs: Vec<IpNet>,
+    /// Networks of the pods of another pod network, while weft replaces it.
+    pub(crate) old_cidrs: Vec<IpNet>,
     pub(crate) node_ports: RangeInclusive<u16>,
     pub(crate) derives_endpoints: bool,
     pub(crate) records: Records,
@@ -75,6 +77,7 @@ impl Settings {
             external_cidrs: config.external_cidrs,
             reserved_cidrs: config.reserved_cidrs,
             namespace_cidrs: config.namespace_cidrs,
+            old_cidrs: Vec::new(),
             node_ports: config.node_ports,
             derives_endpoints: config.derive_endpoints,
             records: config.records,

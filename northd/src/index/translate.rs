@@ -15,6 +15,7 @@ use std::sync::Arc;
 use super::cluster::Cluster;
 use super::ipam::addresses::Unassigned;
 use super::objects::id::{PodId, PortId};
+use super::policies::cilium::Others;
 use super::problems::Subject;
 use super::rows::Touched;
 use super::services::GroupId;
@@ -64,6 +65,7 @@ impl Index {
     pub(crate) fn step(&mut self) -> Step {
         let mut touched = Touched::default();
         let nodes = self.translate_nodes();
+        self.translate_cilium(!nodes.is_empty());
         let around = (&*self.settings, &self.hosts);
         if self.bgp.translate(&nodes, around, &mut self.problems) {
             self.pools.mark_dirty();
@@ -189,6 +191,18 @@ impl Index {
         }
         self.services.mark_nodes_dirty(&nodes, &self.labels);
         nodes
+    }
+
+    /// Reads those of Cilium's policies again that name changed Services, nodes or groups.
+    fn translate_cilium(&mut self, has_other_nodes: bool) {
+        let services = self.services.take_changed_peers();
+        let mut others = Others {
+            settings: &self.settings,
+            services: &self.services,
+            policies: &mut self.policies,
+            labels: &mut self.labels,
+        };
+        (self.cilium).translate(&services, (&self.hosts, has_other_nodes), &mut others);
     }
 
     /// Chooses the *candidates* of load balancer addresses: the nodes that may announce an address

@@ -75,7 +75,7 @@ async fn objects(client: &Client, kind: &'static Kind) -> Result<Vec<Resource>, 
                 }
             },
             Some(KindId::Custom(kind)) => {
-                let custom = |it: Body| Resource::custom(kind, it.metadata, it.spec);
+                let custom = |it: Body| Resource::of_body(kind, it);
                 list(client, path, all, custom).await
             }
         };

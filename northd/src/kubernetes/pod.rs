@@ -42,6 +42,8 @@ struct Metadata {
 struct Spec {
     node_name: Option<String>,
     host_network: Option<bool>,
+    service_account_name: Option<String>,
+    service_account: Option<String>,
     containers: Option<Vec<Container>>,
     init_containers: Option<Vec<Container>>,
 }
@@ -119,6 +121,8 @@ impl From<Fields> for SparsePod {
             spec: fields.spec.map(|spec| core::PodSpec {
                 node_name: spec.node_name,
                 host_network: spec.host_network,
+                service_account_name: spec.service_account_name,
+                service_account: spec.service_account,
                 containers: containers(spec.containers),
                 init_containers: Some(containers(spec.init_containers)),
                 ..core::PodSpec::default()
@@ -197,7 +201,7 @@ mod tests {
                 "managedFields": [{"manager": "kubelet", "fieldsV1": {"f:status": {}}}],
             },
             "spec": {
-                "nodeName": "n1", "hostNetwork": true,
+                "nodeName": "n1", "hostNetwork": true, "serviceAccountName": "front",
                 "containers": [container(80, "")],
                 "initContainers": [container(81, "Always"), container(82, "")],
             },

@@ -15,6 +15,7 @@ use kube::core::{ApiResource, DynamicObject, PartialObjectMeta};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client};
+use serde_json::Value;
 use tokio::sync::watch;
 use tracing::{debug, warn};
 use weft_schema::internal::kinds::{BuiltInKind, CustomKind, KINDS, Kind, KindId};
@@ -26,6 +27,7 @@ use super::listing::{Change, Revised};
 use super::optional::{Optional, until_removed};
 use super::pod::SparsePod;
 use super::revision;
+use crate::index::resource::Body;
 use crate::index::{ForeignKind, ForeignPolicy, Resource};
 
 /// All changes of the kinds that these features need. Never ends.
@@ -51,7 +53,8 @@ fn follow(
 ) -> BoxStream<'static, Revised> {
     let all = watcher::Config::default;
     // Only the names of another network's policies are read.
-    if let Some(foreign) = ForeignKind::in_group(kind.api.group, kind.name) {
+    let foreign = ForeignKind::in_group(kind.api.group, kind.name);
+    if let Some(foreign) = foreign.filter(|_| kind.id().is_none()) {
         let name = foreign.full_name;
         return Optional(kind).changes(client, catalog, name, move |client, resource| {
             let api = Api::<PartialObjectMeta>::all_with(client, &resource);
@@ -102,9 +105,17 @@ fn custom(
             .chain(pause)
             .boxed()
     });
-    changes_of(events, kind.name, move |it| {
-        let spec = it.data.get("spec").cloned().unwrap_or_default();
-        Resource::custom(id, it.metadata, spec)
+    changes_of(events, kind.name, move |mut it| {
+        let mut take = |name| it.data.get_mut(name).map(Value::take).unwrap_or_default();
+        let (spec, specs, metadata) = (take("spec"), take("specs"), it.metadata);
+        Resource::of_body(
+            id,
+            Body {
+                metadata,
+                spec,
+                specs,
+            },
+        )
     })
 }
 

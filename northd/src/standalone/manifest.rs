@@ -229,6 +229,9 @@ impl Collected {
                     Resource::Custom(object) if object.kind == CustomKind::BGPAdvertisement => {
                         (of(&object.metadata), &[crate::index::ADVERTISE])
                     }
+                    Resource::Custom(custom) if object.cilium_policy().is_some() => {
+                        (of(&custom.metadata), &[staged::ANNOTATION])
+                    }
                     Resource::Custom(object) => (of(&object.metadata), &[]),
                 };
                 let kind = object.reference().kind;

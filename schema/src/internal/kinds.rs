@@ -35,10 +35,21 @@ pub struct Api {
     /// `GROUP/VERSION` that may serve the same objects. If it does, this API is not read. Empty if
     /// there is none.
     pub original: &'static str,
-    /// True if its kinds are watched only while weft announces addresses.
-    pub needs_announce: bool,
+    /// The settings with which its kinds are watched.
+    pub when: When,
     /// True if weft works without the permission to read its kinds, and previews do not read them.
     pub is_dispensable: bool,
+}
+
+/// A condition on the settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// With any settings.
+    Always,
+    /// While weft announces addresses.
+    Announcing,
+    /// While Cilium's policies are enforced (`true`), or only reported.
+    Cilium(bool),
 }
 
 /// The place of a kind's objects.
@@ -95,7 +106,11 @@ impl Kind {
     /// Returns whether northd watches the kind if it has these features.
     #[must_use]
     pub fn is_watched(&self, features: &Features) -> bool {
-        !self.api.needs_announce || features.announces()
+        match self.api.when {
+            When::Always => true,
+            When::Announcing => features.announces(),
+            When::Cilium(is_enforced) => features.enforces_cilium == is_enforced,
+        }
     }
 
     /// Returns the enforced kind with this name.
@@ -182,27 +197,34 @@ kinds! {
         optional("k8s.cni.cncf.io", &["v1"]) => {
             NetworkAttachmentDefinition "network-attachment-definitions" Namespaced;
         }
-        Api { needs_announce: true, ..optional("metallb.io", &["v1beta1"]) } => {
+        Api { when: When::Announcing, ..optional("metallb.io", &["v1beta1"]) } => {
             IPAddressPool "ipaddresspools" Namespaced;
             L2Advertisement "l2advertisements" Namespaced;
             BGPAdvertisement "bgpadvertisements" Namespaced;
             BFDProfile "bfdprofiles" Namespaced;
             Community "communities" Namespaced;
         }
-        Api { needs_announce: true, ..optional("metallb.io", &["v1beta2"]) } => {
+        Api { when: When::Announcing, ..optional("metallb.io", &["v1beta2"]) } => {
             BGPPeer "bgppeers" Namespaced;
         }
-        Api { needs_announce: true, ..optional("k8s.ovn.org", &["v1"]) } => {
+        Api { when: When::Announcing, ..optional("k8s.ovn.org", &["v1"]) } => {
             EgressIP "egressips" Cluster;
+        }
+        Api { when: When::Cilium(true), ..optional("cilium.io", &["v2"]) } => {
+            CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced;
+            CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster;
+        }
+        Api { when: When::Cilium(true), ..optional("cilium.io", &["v2", "v2alpha1"]) } => {
+            CiliumCIDRGroup "ciliumcidrgroups" Cluster;
         }
         Api { is_dispensable: true, ..optional("kubevirt.io", &["v1"]) } => {
             VirtualMachineInstance "virtualmachineinstances" Namespaced;
         }
     }
     reported {
-        optional("cilium.io", &["v2"]) => {
-            CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced LOCAL;
-            CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster GLOBAL;
+        Api { when: When::Cilium(false), ..optional("cilium.io", &["v2"]) } => {
+            CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced NOT_SWITCHED_ON;
+            CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster NOT_SWITCHED_ON;
         }
         optional("crd.projectcalico.org", &["v1"]) => {
             NetworkPolicy "networkpolicies" Namespaced LOCAL;
@@ -232,7 +254,7 @@ const fn built_in(group: &'static str, versions: &'static [&'static str]) -> Api
         versions,
         is_optional: false,
         original: "",
-        needs_announce: false,
+        when: When::Always,
         is_dispensable: false,
     }
 }
@@ -244,6 +266,8 @@ const fn optional(group: &'static str, versions: &'static [&'static str]) -> Api
     }
 }
 
+/// The problem of each of Cilium's policies while they are only reported.
+pub const NOT_SWITCHED_ON: &str = "is not enforced by weft while ciliumPolicies is report, so it is ignored; weft preview --set ciliumPolicies=enforce shows what would change";
 const LOCAL: &str =
     "is not enforced by weft; write a NetworkPolicy, or a ClusterNetworkPolicy for rules that deny";
 const GLOBAL: &str = "is not enforced by weft; write a ClusterNetworkPolicy";

@@ -527,6 +527,43 @@ pub const SETTINGS: &[Setting] = &[
         ..PLAIN
     },
     Setting {
+        key: "ciliumPolicies",
+        parser: OneOf(&["enforce", "report"], |it, word| {
+            it.features.enforces_cilium = word == "enforce";
+        }),
+        meaning: "`enforce` or only `report` [Cilium's policies](cilium.md). If you remove the \
+            key, its last value stays",
+        default: "`enforce`; after an upgrade `report`",
+        example: "report",
+        flag: Some(Flag {
+            name: "cilium-policies",
+            value_name: "WAY",
+            help: "Whether Cilium's policies are enforced, or only reported",
+            default: "report",
+            needs_hosts: false,
+        }),
+        in_new_cluster: Some("enforce"),
+        ..PLAIN
+    },
+    Setting {
+        key: "clusterName",
+        parser: Text(|it, text| {
+            text.trim().clone_into(&mut it.features.cluster_name);
+            require(is_label(text.trim()), text, "a name such as east-1")
+        }),
+        meaning: "Cilium's `cluster.name`, which its selectors may compare",
+        default: "`default`",
+        example: "east-1",
+        flag: Some(Flag {
+            name: "cluster-name",
+            value_name: "NAME",
+            help: "Name of the cluster in Cilium's selectors",
+            default: "default",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
         key: "cniBinDir",
         parser: Text(check_path),
         meaning: "directory of CNI plugins on the nodes",

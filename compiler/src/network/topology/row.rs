@@ -400,6 +400,12 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             if keys::is_true(&row.options, vxlan::OPTION) {
                 all.push(Emission::member(cell::VxlanPorts, row.uuid));
             }
+            if row
+                .options
+                .contains_key(weft_schema::internal::cilium::POD_NETWORKS)
+            {
+                all.push(Emission::member(cell::PodNetworkPorts, row.uuid));
+            }
             if row.options.contains_key(direct::NETWORKS) {
                 all.push(Emission::member(cell::DirectPorts, row.uuid));
                 all.push(Emission::demand(cell::DirectRouter));

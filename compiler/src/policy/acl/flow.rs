@@ -36,6 +36,7 @@
 
 mod domain;
 mod hairpin;
+mod peer;
 mod port;
 mod reply;
 mod rule;
@@ -96,6 +97,7 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     }
     end_stateless_step(&mut add);
     hairpin::compile_common(&mut add);
+    peer::compile_common(reader, &mut add);
     commit_connections(&mut add, Stage::LsInStateful);
     commit_connections(&mut add, Stage::LsOutStateful);
 }

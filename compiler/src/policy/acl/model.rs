@@ -39,6 +39,11 @@ pub(crate) struct Acl {
     pub(crate) tier: Tier,
     /// True if northd made it from a Kubernetes policy, and false if a user wrote the row.
     pub(crate) is_of_policy: bool,
+    /// True if that policy is one of Cilium's. Unlike a NetworkPolicy, it applies to packets to the
+    /// port's own host.
+    pub(crate) is_of_cilium: bool,
+    /// True if its match compares the [class](weft_schema::internal::cilium::Class) of the peer.
+    pub(crate) compares_class: bool,
     /// True for `allow-related`, and for all ACLs of policies. Its ports drop invalid packets.
     pub(crate) is_stateful: bool,
     /// True if its flows may recognize a sender by its [identity](crate::policy::identity) instead
@@ -71,6 +76,16 @@ impl Acl {
             false => Recognition::Address,
         }
     }
+}
+
+/// The networks by which peers get their [classes](weft_schema::internal::cilium::Class).
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(crate) struct PeerNetworks {
+    /// The switch with the ports of the hosts. `None` without hosts.
+    pub(crate) switch: Option<Uuid>,
+    pub(crate) pods: Vec<IpNet>,
+    /// The networks of that switch.
+    pub(crate) hosts: Vec<IpNet>,
 }
 
 /// The samples of an ACL's new connections.

@@ -25,6 +25,7 @@
 
 mod domain;
 mod groups;
+mod peers;
 mod sample;
 mod terms;
 mod verdict;
@@ -34,8 +35,8 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Operand, PortOperand, PortSymbol, Relation, Symbol, parse_match};
-use weft_schema::internal::AclRow;
 use weft_schema::internal::staged::is_staged;
+use weft_schema::internal::{AclRow, cilium};
 use weft_schema::keys;
 
 use crate::cells::cell::{self, Contribution, Reader};
@@ -51,6 +52,7 @@ use terms::{NewTerm, terms};
 use verdict::{Side, priority};
 
 pub(crate) use groups::{is_placed, join_groups, set_member};
+pub(crate) use peers::peer_networks;
 pub(crate) use terms::{family, listed_sets};
 
 /// Requests the ACL flows of every port of a switch. This is needed if an ACL of the switch names
@@ -114,11 +116,19 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         }
     });
     let tier = Tier::of_row(row.tier);
+    let is_of_cilium = cilium::rule_of(&row).is_some();
+    let compares_class = is_of_cilium && row.match_expression.contains("reg0[");
+    if compares_class {
+        reader.put(cell::ClassifyingAcls, acl);
+        reader.demand(cell::PeerNetworks);
+    }
     let mut read = Acl {
         name: row.name.as_deref().unwrap_or_default().to_owned(),
         owners,
         tier,
         is_of_policy: tier != Tier::FIRST && row.external_ids.contains_key(keys::POLICY),
+        is_of_cilium,
+        compares_class,
         is_stateful: row.action == "allow-related" || row.external_ids.contains_key(keys::POLICY),
         trusts_identities: false,
         priority: priority(row.priority, denies),
@@ -135,13 +145,14 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         let stage = branch.side.stage();
         let drops_by_default = reader.is(cell::DefaultDrop) && stage != Stage::LsInAcl;
         let steps = branch.side.steps(&row, tier, drops_by_default);
-        let described = steps.first().filter(|_| has_logical_forms);
+        let described = steps.iter();
+        let described = described.filter(|(step, _)| has_logical_forms && *step != Step::Stateless);
         read.logical_forms
             .extend(described.map(|(step, verdict)| LogicalForm {
                 stage,
                 step: *step,
                 residence: branch.residence.clone(),
-                matches: branch.matches,
+                matches: branch.matches.clone(),
                 verdict: verdict.clone(),
             }));
         for term in branch.terms {

@@ -39,6 +39,11 @@ pub(crate) enum Step {
     SenderTier(Tier),
     /// Evaluates the ACLs of a tier.
     Tier(Tier),
+    /// Finds the class of the peer, and returns to the tier of NetworkPolicies (`flow/peer.rs`).
+    Peer,
+    /// A policy in the last tier has passed the packet on. Only isolation by Cilium's policies is
+    /// left to evaluate.
+    Passed,
     /// An ACL has denied the packet. The stage `stateful` drops it.
     Denied,
 }
@@ -56,6 +61,8 @@ impl Step {
             Step::Tier(Tier(tier)) => access::CONNECTION + 1 + tier,
             Step::Stateless => access::UNTRACKED,
             Step::SenderTier(Tier(tier)) => access::SENT + tier,
+            Step::Peer => 10,
+            Step::Passed => 11,
             Step::Denied => access::DENIED,
         }
     }
@@ -66,7 +73,7 @@ impl Step {
         match self {
             Step::SenderTier(tier) => Some(tier.next().map_or(Step::FIRST_TIER, Step::SenderTier)),
             Step::Tier(tier) => tier.next().map(Step::Tier),
-            Step::Stateless | Step::Connection | Step::Denied => None,
+            Step::Stateless | Step::Connection | Step::Peer | Step::Passed | Step::Denied => None,
         }
     }
 

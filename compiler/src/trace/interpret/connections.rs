@@ -176,18 +176,22 @@ impl Connections {
     }
 
     /// Translates a packet in a zone: in the same way as its connection, or as the first packet of
-    /// a new one. Ports do not change.
+    /// a new one. Only a source port outside the range `ports` changes, to the first of these.
     pub(super) fn translate(
         &mut self,
         zone: &Arc<str>,
         packet: &Packet,
         side: NatSide,
-        address: IpAddr,
+        (address, ports): (IpAddr, Option<(u16, u16)>),
     ) -> Vec<Packet> {
+        let own = Headers::of(packet).filter(|it| it.ports.is_some() && side == NatSide::Source);
+        let own = own.map(|it| it.sides(packet).0.1);
+        let lacks = |it: &(u16, u16)| own.is_some_and(|own| own < it.0.into() || own > it.1.into());
+        let port = ports.filter(lacks).map(|(first, _)| first);
         let known = self.track(zone, packet);
         let is_new = |packet: &&Packet| packet.get(Symbol::CtState) == TRACKED | NEW;
         match known.iter().find(is_new) {
-            Some(packet) => vec![self.make(zone, packet, side, address, None)],
+            Some(packet) => vec![self.make(zone, packet, side, address, port)],
             None => known,
         }
     }

@@ -27,10 +27,15 @@ impl Document {
     }
 }
 
+/// Returns a field of a JSON object, or null if it is missing.
+pub(crate) fn part<'a>(object: &'a Value, name: &str) -> &'a Value {
+    object.get(name).unwrap_or(&Value::Null)
+}
+
 /// Deserializes the value of a field. An error has the path of the invalid part below it.
 pub(crate) fn parse<T: DeserializeOwned>(field: &str, value: &Value) -> Result<T, Problem> {
     serde_path_to_error::deserialize(value).map_err(|error| {
-        let field = format!("{field}.{}", error.path());
+        let field = format!("{field}.{}", error.path()).replace(".[", "[");
         let field = field.trim_end_matches('.').to_owned();
         (field, error.into_inner().to_string())
     })
@@ -39,19 +44,29 @@ pub(crate) fn parse<T: DeserializeOwned>(field: &str, value: &Value) -> Result<T
 /// A label selector in a `spec`. An unknown field is an error, because a selector with a misspelt
 /// one would match every object.
 #[derive(Debug, Default, serde::Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(
+    rename_all = "camelCase",
+    deny_unknown_fields,
+    expecting = "a selector"
+)]
 pub(crate) struct WrittenSelector {
     match_labels: Option<BTreeMap<String, String>>,
     match_expressions: Option<Vec<meta::LabelSelectorRequirement>>,
 }
 
+impl From<WrittenSelector> for meta::LabelSelector {
+    fn from(written: WrittenSelector) -> Self {
+        Self {
+            match_labels: written.match_labels,
+            match_expressions: written.match_expressions,
+        }
+    }
+}
+
 impl WrittenSelector {
     /// Checks the selector in this field.
     pub(crate) fn read(self, field: &str) -> Result<LabelSelector, Problem> {
-        let read = LabelSelector::read(&meta::LabelSelector {
-            match_labels: self.match_labels,
-            match_expressions: self.match_expressions,
-        });
+        let read = LabelSelector::read(&self.into());
         read.map_err(|(below, message)| (format!("{field}.{below}"), message))
     }
 }

@@ -94,10 +94,23 @@ pub(crate) struct ServiceId {
 /// A policy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PolicyId {
-    pub(crate) kind: PolicyKind,
     /// Empty if the policy is about all namespaces.
     pub(crate) namespace: Arc<str>,
+    pub(crate) kind: PolicyApi,
     pub(crate) name: Arc<str>,
+}
+
+/// The project that defines a policy's kind. The scope tells Cilium's two kinds apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum PolicyApi {
+    Kubernetes(PolicyKind),
+    Cilium,
+}
+
+impl From<PolicyKind> for PolicyApi {
+    fn from(kind: PolicyKind) -> Self {
+        Self::Kubernetes(kind)
+    }
 }
 
 /// A network that pods have interfaces on: a logical switch.
@@ -165,11 +178,20 @@ impl fmt::Display for ServiceId {
 }
 
 impl PolicyId {
-    pub(crate) fn new(kind: PolicyKind, namespace: &str, name: &str) -> Self {
+    pub(crate) fn new(kind: impl Into<PolicyApi>, namespace: &str, name: &str) -> Self {
         Self {
-            kind,
+            kind: kind.into(),
             namespace: namespace.into(),
             name: name.into(),
+        }
+    }
+
+    /// Returns the field `kind` of its object.
+    pub(crate) fn kind_name(&self) -> &'static str {
+        match self.kind {
+            PolicyApi::Kubernetes(kind) => kind.name(),
+            PolicyApi::Cilium if self.namespace.is_empty() => "CiliumClusterwideNetworkPolicy",
+            PolicyApi::Cilium => "CiliumNetworkPolicy",
         }
     }
 }

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use weft_schema::internal::WORKLOAD;
+use weft_schema::internal::cilium::{ACCOUNT, ACCOUNT_LABEL};
 
 use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
 use super::id::{PodId, PolicyKind};
@@ -73,7 +74,8 @@ pub struct Pod {
     pub node: Option<Arc<str>>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Those of its annotations that weft reads. `weft-workload` is derived from its owner.
+    /// Those of its annotations that weft reads. `weft-workload` is derived from its owner, and
+    /// `weft-service-account` from its `spec`.
     pub annotations: BTreeMap<String, String>,
     /// Ports that its containers declare, those of sidecars last.
     pub ports: Vec<ContainerPort>,
@@ -123,6 +125,13 @@ impl From<core::Pod> for Pod {
             .retain(|key, _| key.starts_with(PREFIX) || key == NETWORKS || key == NETWORK_STATUS);
         annotations.extend(workload.map(|it| (WORKLOAD.to_owned(), it)));
         annotations.extend(of_launcher);
+        let accounts = [spec.service_account_name, spec.service_account];
+        let account = accounts.into_iter().flatten().find(|it| !it.is_empty());
+        annotations.extend(
+            account
+                .filter(|it| it != "default")
+                .map(|it| (ACCOUNT.to_owned(), it)),
+        );
         let addresses = status.pod_ips.into_iter().flatten();
         Self {
             namespace,
@@ -149,6 +158,17 @@ impl Pod {
     /// Its workload, such as `Deployment/web`. `None` without an owner.
     pub(crate) fn workload(&self) -> Option<&str> {
         self.annotations.get(WORKLOAD).map(String::as_str)
+    }
+
+    /// Adds its service account to its labels. Selectors then see it, and pods with different
+    /// accounts get different identities.
+    pub(crate) fn label_account(&mut self) {
+        match self.annotations.get(ACCOUNT) {
+            Some(account) => self
+                .labels
+                .insert(ACCOUNT_LABEL.to_owned(), account.clone()),
+            None => self.labels.remove(ACCOUNT_LABEL),
+        };
     }
 
     pub(crate) fn id(&self) -> PodId {

@@ -53,7 +53,12 @@ impl Entry {
     /// repeated. `Spec::flows` counts the first number. This function adds the other numbers that
     /// occur in pods of `namespace`.
     pub(super) fn estimate(&self, namespace: &str, named_ports: &NamedPorts) -> usize {
-        let written = self.spec.flows();
+        let each = |spec| self.estimate_part(spec, namespace, named_ports);
+        self.specs.iter().map(each).fold(0, usize::saturating_add)
+    }
+
+    fn estimate_part(&self, spec: &Spec, namespace: &str, named_ports: &NamedPorts) -> usize {
+        let written = spec.flows();
         if written > NAMESPACE_FLOWS {
             return written;
         }
@@ -72,15 +77,15 @@ impl Entry {
             });
             further.sum::<usize>().saturating_mul(size)
         };
-        let ingress = with_named_ports(self.spec.ingress.as_deref());
-        let ingress = ingress.map(|rule| copies(rule, &self.spec.pods, rule.flows()));
+        let ingress = with_named_ports(spec.ingress.as_deref());
+        let ingress = ingress.map(|rule| copies(rule, &spec.pods, rule.flows()));
         let all = [Peer::Pods(PodSelector::all())];
-        let egress = with_named_ports(self.spec.egress.as_deref());
+        let egress = with_named_ports(spec.egress.as_deref());
         let egress = egress.flat_map(|rule| {
             let peers = rule.peers.as_deref().unwrap_or(&all).iter();
             let of_pods = peers.map(move |peer| match peer {
                 Peer::Pods(pods) => copies(rule, pods, PEER_ACL_FLOWS),
-                Peer::Block(..) | Peer::Nodes(_) | Peer::Domain(_) => 0,
+                _ => 0,
             });
             // The blocks of a rule share one group of receiving pods, so they count as one peer.
             let of_blocks = || copies(rule, &PodSelector::all(), PEER_ACL_FLOWS);
@@ -107,7 +112,7 @@ fn with_named_ports(rules: Option<&[Rule]>) -> impl Iterator<Item = &Rule> {
     rules.into_iter().flatten().filter(|it| it.names_ports())
 }
 
-/// Most flows for all NetworkPolicies of a namespace together.
+/// Most flows for all policies of a namespace together.
 pub(super) const NAMESPACE_FLOWS: usize = 50_000;
 /// Flows of an ACL with one peer and one port, including the flow with the verdict.
 const PEER_ACL_FLOWS: usize = 2 + PORT_FLOWS;

@@ -5,12 +5,12 @@
 //! and other rules about other bystanders.
 //!
 //! Must not: give a likeness to a pod if anything but policies may set it apart, such as a network
-//! of its own.
+//! of its own. Nor be used beside Cilium's policies, which it does not read.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use weft_schema::internal::{WORKLOAD, staged};
+use weft_schema::internal::{WORKLOAD, cilium, staged};
 
 use super::budget::NAMESPACE_FLOWS;
 use super::of_cluster;
@@ -153,7 +153,9 @@ impl<'a> Bystanders<'a> {
 /// Returns whether a pod has one interface, on the cluster's network.
 fn is_plain(pod: &Pod) -> bool {
     let is_usual = |(key, value): (&String, &String)| {
-        key == WORKLOAD || key == ALLOCATION && !value.contains("\"network\"")
+        key == WORKLOAD
+            || key == cilium::ACCOUNT
+            || key == ALLOCATION && !value.contains("\"network\"")
     };
     !pod.is_on_host && pod.annotations.iter().all(is_usual)
 }

@@ -17,7 +17,7 @@ mod written;
 
 use ipnet::IpNet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
-use serde::{Deserialize as _, de::DeserializeOwned};
+use serde::Deserialize as _;
 use serde_json::Value;
 use weft_schema::internal::domain_name::Pattern;
 
@@ -25,7 +25,7 @@ use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule, Writ
 use super::rules::{STEPS, steps_of};
 use super::spec::{Action, Peer, Port, Rank, Reading, Rule, Spec};
 use crate::diagnostic::Diagnostic;
-use crate::index::objects::document;
+use crate::index::objects::document::part;
 use crate::index::objects::id::{PolicyId, PolicyKind};
 use crate::index::objects::object::ClusterPolicy;
 use crate::index::objects::protocol::Protocol;
@@ -66,11 +66,6 @@ pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnost
     (spec, reading.problems)
 }
 
-/// Returns a field of a JSON object, or null if it is missing.
-fn part<'a>(object: &'a Value, name: &str) -> &'a Value {
-    object.get(name).unwrap_or(&Value::Null)
-}
-
 /// Returns a selector for all pods that an invalid subject may have meant. It keeps the subject's
 /// valid conditions and ignores the others.
 fn possible_subject(subject: &Value) -> PodSelector {
@@ -90,14 +85,6 @@ fn possible_subject(subject: &Value) -> PodSelector {
 }
 
 impl Reading<'_> {
-    /// Deserializes a part of the policy. On an error, reports the path below `field`.
-    fn parse<T: DeserializeOwned>(&mut self, field: &str, written: &Value) -> Option<T> {
-        match document::parse(field, written) {
-            Ok(parsed) => Some(parsed),
-            Err((field, message)) => self.reject(field, message),
-        }
-    }
-
     /// Reads tier and priority. Invalid values are reported, and replaced by valid ones.
     fn rank(&mut self, kind: PolicyKind, spec: &Value) -> Rank {
         let tier = part(spec, "tier").as_str().unwrap_or_default();
@@ -243,6 +230,7 @@ impl Reading<'_> {
             action,
             peers: Some(peers),
             ports: has_ports.then_some(ports),
+            position: 0,
         })
     }
 

@@ -16,7 +16,9 @@
 //! | --- | --- | --- |
 //! | cluster-wide, before NetworkPolicies | 1 | 30,000 − 25 × the policy's `priority` − step |
 //! | NetworkPolicies | 2 | 1001 for what they allow, 1000 for everything else |
+//! | Cilium's | 2 | 1003 for denials, 1001 for what they allow, 901 for refused rules |
 //! | cluster-wide baseline, after NetworkPolicies | 3 | as in tier 1 |
+//! | isolation by Cilium's | 3 | 1000 |
 //!
 //! In a cluster-wide policy the first matching rule wins, so later rules need lower priorities.
 //! Consecutive rules with the same action can share one. Such a run of rules is a *step*: the
@@ -25,27 +27,27 @@
 //! Egress ACLs are evaluated after load balancing. They see the address of a Service's endpoint,
 //! and never the address of the Service.
 //!
-//! Each [domain name](domain_name) of a rule has an ACL of its own.
-//!
-//! Must not: list addresses of pods. Each new pod would then change ACLs.
+//! Each [domain name](domain_name) of a rule has an ACL of its own. `matches.rs` builds the
+//! conditions on peers and ports.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ipnet::IpNet;
-use weft_expr::{Constant, Expr, Operand, PortSymbol, Predicate, Relation, Symbol};
+use weft_expr::{Expr, PortSymbol, Predicate, Symbol};
+use weft_schema::internal::cilium::{self, Class};
 use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::internal::{AclRow, Text, TextMap};
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 use weft_schema::{RowId, keys};
 
+use super::Entry;
 use super::groups::{Blocks, GroupKey, NamedPort, name_of};
+use super::matches::{Direction, FAMILIES, Place, ports_match};
 use super::named_ports::NamedPorts;
-use super::spec::{Action, Peer, Port, Rank, Rule};
-use super::{Entry, Selectors};
+use super::spec::{Action, Classes, Peer, Port, Rank, Rule};
 use crate::index::cluster::Cluster;
-use crate::index::objects::id::{PolicyId, PolicyKind};
+use crate::index::objects::id::{PolicyApi, PolicyId, PolicyKind};
 use crate::index::objects::protocol::Protocol;
 use crate::index::row::owned_texts;
 use crate::index::settings::joined;
@@ -60,12 +62,6 @@ pub(super) struct Acl {
     pub(super) row: AclRow,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Direction {
-    Ingress,
-    Egress,
-}
-
 /// Builds the ACLs of a policy for those of its pods that have a port on `router`. `dns` has the
 /// addresses of the cluster's DNS.
 pub(super) fn draft(
@@ -75,39 +71,32 @@ pub(super) fn draft(
     (named_ports, dns): (&NamedPorts, &[IpAddr]),
     cluster: &Cluster<'_>,
 ) -> Vec<Acl> {
-    let Some(selector) = entry.selectors.get(&entry.spec.pods).copied() else {
-        return Vec::new();
-    };
-    let directions = [
-        (Direction::Ingress, &entry.spec.ingress),
-        (Direction::Egress, &entry.spec.egress),
-    ];
     let mut acls = Vec::new();
-    for (direction, rules) in directions {
-        let Some(rules) = rules else { continue };
-        let rules = &*super::tenant::rules_on(rules, router, cluster);
-        let mut drafting = Drafting {
-            id,
-            selectors: &entry.selectors,
-            selector,
-            router,
-            direction,
-            named_ports,
-            dns,
-            cluster,
-            acls: &mut acls,
+    for spec in &entry.specs {
+        let Some(selector) = entry.selectors.get(&spec.pods).copied() else {
+            continue;
         };
-        match entry.spec.rank {
-            Rank::Namespaced if !entry.fits => drafting.deny(),
-            Rank::Namespaced => {
-                drafting.deny();
-                let rules = rules.iter().enumerate();
-                rules.for_each(|(number, rule)| drafting.rule(number, rule, ALLOWED));
-            }
-            Rank::OfCluster {
-                is_baseline,
-                priority,
-            } => drafting.in_order(rules, is_baseline, priority),
+        for (direction, rules) in [
+            (Direction::Ingress, &spec.ingress),
+            (Direction::Egress, &spec.egress),
+        ] {
+            let Some(rules) = rules else { continue };
+            let rules = &*super::tenant::rules_on(rules, router, cluster);
+            let place = Place {
+                selectors: &entry.selectors,
+                router,
+                direction,
+                cluster,
+            };
+            let mut drafting = Drafting {
+                id,
+                place,
+                selector,
+                named_ports,
+                dns,
+                acls: &mut acls,
+            };
+            drafting.all(spec.rank, rules, entry.fits);
         }
     }
     acls
@@ -115,38 +104,80 @@ pub(super) fn draft(
 
 struct Drafting<'a, 'c> {
     id: &'a PolicyId,
-    selectors: &'a Selectors,
+    place: Place<'a, 'c>,
     /// The selector of the pods that the policy applies to.
     selector: SelectorId,
-    router: &'a Arc<str>,
-    direction: Direction,
     named_ports: &'a NamedPorts,
     dns: &'a [IpAddr],
-    cluster: &'a Cluster<'c>,
     acls: &'a mut Vec<Acl>,
 }
 
 impl Drafting<'_, '_> {
-    /// Returns the key of the group of a selector's pods on this router. With `port`, the group has
-    /// only the pods that define this named port with the same numbers.
-    fn group(&self, selector: SelectorId, port: Option<NamedPort>) -> GroupKey {
-        GroupKey {
-            selector,
-            router: Arc::clone(self.router),
-            port: port.map(Arc::new),
-            within: None,
+    /// Adds the ACLs of one direction. Unless the policy `fits` its budget, they allow nothing.
+    fn all(&mut self, rank: Rank, rules: &[Rule], fits: bool) {
+        match rank {
+            Rank::Namespaced => {
+                // Without Cilium's kinds, stored rows and installed flows keep their priority.
+                let priority = match self.place.cluster.settings.features.enforces_cilium {
+                    true => BELOW_REFUSED,
+                    false => ISOLATION,
+                };
+                self.isolate("", priority, NAMESPACED);
+                for (number, rule) in rules.iter().enumerate().filter(|_| fits) {
+                    self.rule(&number.to_string(), rule, ALLOWED);
+                }
+            }
+            Rank::OfCluster {
+                is_baseline,
+                priority,
+            } => self.in_order(rules, is_baseline, priority),
+            Rank::Cilium { position, isolates } => {
+                let (direction, isolates) = match (self.place.direction, isolates) {
+                    (Direction::Ingress, [it, _]) => ("ingress", it),
+                    (Direction::Egress, [_, it]) => ("egress", it),
+                };
+                let within = position.map_or_else(String::new, |at| format!("specs[{at}]."));
+                let list = [&within, direction].concat();
+                if isolates {
+                    self.isolate(&list, ISOLATION, BASELINE);
+                }
+                self.of_cilium(&list, rules, fits);
+            }
         }
     }
 
-    /// Adds the ACL that isolates the pods of a NetworkPolicy: it drops what no rule allows.
-    fn deny(&mut self) {
-        let applies_to = self.group(self.selector, None);
+    /// Adds the rules of one of Cilium's policies. `list` is the path of those that allow.
+    fn of_cilium(&mut self, list: &str, rules: &[Rule], fits: bool) {
+        let mut closed = BTreeSet::new();
+        for rule in rules {
+            let (action, at) = (rule.action, rule.position);
+            let (name, priority) = match action {
+                Action::Deny => (format!("{list}Deny[{at}]"), DENIAL),
+                Action::Refuse => (format!("{list}[{at}]:refused"), cilium::REFUSED),
+                Action::Allow | Action::Pass => (format!("{list}[{at}]"), ALLOWED.priority),
+            };
+            let verdict = Verdict {
+                action,
+                priority,
+                ..ALLOWED
+            };
+            if fits {
+                self.rule(&name, rule, verdict);
+            } else if action != Action::Allow && closed.insert(action) {
+                self.rule(&name, &Rule::default(), verdict);
+            }
+        }
+    }
+
+    /// Adds the ACL that isolates the pods of a policy: it drops what no rule allows.
+    fn isolate(&mut self, name: &str, priority: i64, tier: u8) {
+        let applies_to = self.place.group(self.selector, None);
         let verdict = Verdict {
             action: Action::Deny,
-            priority: ISOLATION,
-            tier: NAMESPACED,
+            priority,
+            tier,
         };
-        self.add(applies_to, Vec::new(), "", Predicate::Ip.into(), verdict);
+        self.add(applies_to, Vec::new(), name, Predicate::Ip.into(), verdict);
     }
 
     /// Adds the rules of a cluster-wide policy, with priorities that decrease from step to step.
@@ -165,44 +196,53 @@ impl Drafting<'_, '_> {
                 // No priority is left, so deny all that earlier rules have not matched. The parser
                 // has already reported this problem.
                 let everything = Rule::default();
-                return self.rule(number, &everything, verdict(Action::Deny, last));
+                return self.rule(
+                    &number.to_string(),
+                    &everything,
+                    verdict(Action::Deny, last),
+                );
             }
             let priority = first.saturating_sub(i64::try_from(step).unwrap_or(0));
-            self.rule(number, rule, verdict(rule.action, priority));
+            self.rule(&number.to_string(), rule, verdict(rule.action, priority));
         }
     }
 
     /// Adds the ACLs of one rule: one for all its numbered ports, and more for each named port.
-    /// `number` is the rule's position, which becomes part of the ACLs' names and UUIDs.
-    fn rule(&mut self, number: usize, rule: &Rule, verdict: Verdict) {
+    /// `name` has the rule's position, and becomes part of the ACLs' names and UUIDs.
+    fn rule(&mut self, name: &str, rule: &Rule, verdict: Verdict) {
         let (peers, ports) = (rule.peers.as_deref(), rule.ports.as_deref());
         let is_numbered = |port: &Port| !matches!(port, Port::Named(..));
-        let name = number.to_string();
         if ports.is_none_or(|ports| ports.iter().any(is_numbered)) {
             let ports = ports.map_or(Predicate::Ip.into(), ports_match);
             for pattern in BTreeSet::from_iter(rule.domains()) {
-                self.domain(&name, pattern, &ports, verdict);
+                self.domain(name, pattern, &ports, verdict);
             }
-            let applies_to = self.group(self.selector, None);
-            self.add_for_peers(applies_to, &name, peers, ports, None, verdict);
+            let applies_to = self.place.group(self.selector, None);
+            self.add_for_peers(applies_to, name, peers, ports, None, verdict);
         }
         // A port name can have different numbers in different pods, so it needs its own ACLs.
         for port in ports.into_iter().flatten() {
             let Port::Named(protocol, port) = port else {
                 continue;
             };
-            self.named(&name, peers, (*protocol, port), verdict);
+            self.named(name, peers, (*protocol, port), verdict);
         }
     }
 
     /// Adds the ACL for one domain name of a rule. A tenant's router gets none, because the DNS
-    /// answers arrive at another port of the pod.
+    /// answers arrive at another port of the pod. A name can only allow.
     fn domain(&mut self, name: &str, pattern: &Pattern, ports: &Expr, verdict: Verdict) {
-        if self.cluster.settings.is_of_tenants(self.router) {
+        if self.place.cluster.settings.is_of_tenants(self.place.router)
+            || verdict.action != Action::Allow
+        {
             return;
         }
-        let matches = Symbol::CtAclLabel.is(pattern.label()) & ports.clone();
-        let applies_to = self.group(self.selector, None);
+        let class = match self.id.kind {
+            PolicyApi::Kubernetes(_) => Expr::True,
+            PolicyApi::Cilium => self.place.class(Classes::Only(Class::World)),
+        };
+        let matches = Symbol::CtAclLabel.is(pattern.label()) & class & ports.clone();
+        let applies_to = self.place.group(self.selector, None);
         self.add(applies_to, Vec::new(), name, matches, verdict);
         let Some(Acl { row, .. }) = self.acls.last_mut() else {
             return;
@@ -226,10 +266,10 @@ impl Drafting<'_, '_> {
     ) {
         let numbers = |selector| self.named_ports.numbers(selector, port);
         let with = |port: &NamedPort| format!("{name}:{port}");
-        if self.direction == Direction::Ingress {
+        if self.place.direction == Direction::Ingress {
             for port in numbers(self.selector) {
                 let ports = ports_match(&port.ranges());
-                let (name, applies_to) = (with(&port), self.group(self.selector, Some(port)));
+                let (name, applies_to) = (with(&port), self.place.group(self.selector, Some(port)));
                 self.add_for_peers(applies_to, &name, peers, ports, None, verdict);
             }
             return;
@@ -237,13 +277,13 @@ impl Drafting<'_, '_> {
         self.named_in_blocks(name, peers.unwrap_or_default(), port, verdict);
         let all = [Peer::Pods(PodSelector::all())];
         let peers = peers.unwrap_or(&all).iter().filter_map(|peer| match peer {
-            Peer::Pods(selector) => Some((peer, *self.selectors.get(selector)?)),
-            Peer::Block(..) | Peer::Nodes(_) | Peer::Domain(_) => None,
+            Peer::Pods(selector) => Some((peer, *self.place.selectors.get(selector)?)),
+            _ => None,
         });
         for (at, (peer, selector)) in peers.collect::<Vec<_>>().into_iter().enumerate() {
             for port in numbers(selector) {
                 let ports = ports_match(&port.ranges());
-                let (name, applies_to) = (with(&port), self.group(self.selector, None));
+                let (name, applies_to) = (with(&port), self.place.group(self.selector, None));
                 let (name, peers) = (format!("{name}:{at}"), std::slice::from_ref(peer));
                 self.add_for_peers(applies_to, &name, Some(peers), ports, Some(&port), verdict);
             }
@@ -259,7 +299,7 @@ impl Drafting<'_, '_> {
         port: (Option<Protocol>, &str),
         verdict: Verdict,
     ) {
-        let Some(all) = self.selectors.get(&PodSelector::all()).copied() else {
+        let Some(all) = self.place.selectors.get(&PodSelector::all()).copied() else {
             return;
         };
         for family in FAMILIES {
@@ -271,11 +311,11 @@ impl Drafting<'_, '_> {
                 let ports = ports_match(&port.ranges());
                 let receivers = GroupKey {
                     within: Some(Arc::clone(&blocks)),
-                    ..self.group(all, Some(port))
+                    ..self.place.group(all, Some(port))
                 };
-                let set = self.address_set(&receivers, family);
+                let set = self.place.address_set(&receivers, family);
                 let matches = family.destination.in_address_set(set) & ports;
-                let applies_to = self.group(self.selector, None);
+                let applies_to = self.place.group(self.selector, None);
                 self.add(applies_to, vec![receivers], &name, matches, verdict);
             }
         }
@@ -295,91 +335,11 @@ impl Drafting<'_, '_> {
     ) {
         let mut peer_groups = Vec::new();
         let peers = peers.map_or(Expr::True, |peers| {
-            Expr::any(
-                FAMILIES.map(|family| self.peers_match(peers, family, port, &mut peer_groups)),
-            )
+            self.place.peers_match(peers, port, &mut peer_groups)
         });
         if peers != Expr::False {
             self.add(applies_to, peer_groups, name, peers & ports, verdict);
         }
-    }
-
-    /// Returns the match for the peers' addresses in one family, which is false if they have none.
-    /// Adds each group that the match refers to as an address set to `peer_groups`.
-    fn peers_match(
-        &self,
-        peers: &[Peer],
-        family: Family,
-        port: Option<&NamedPort>,
-        peer_groups: &mut Vec<GroupKey>,
-    ) -> Expr {
-        let address = match self.direction {
-            Direction::Ingress => family.source,
-            Direction::Egress => family.destination,
-        };
-        let settings = self.cluster.settings;
-        let pods_have_family = match family.is_ipv4 {
-            true => settings.addressing.ipv4,
-            false => settings.addressing.ipv6.is_some(),
-        };
-        let is_of_family = |network: &IpNet| network.addr().is_ipv4() == family.is_ipv4;
-        let (mut sets, mut networks, mut with_exceptions) = (Vec::new(), Vec::new(), Vec::new());
-        for peer in peers {
-            match peer {
-                Peer::Domain(_) => {}
-                Peer::Block(cidr, _) if !is_of_family(cidr) => {}
-                Peer::Block(cidr, except) if except.is_empty() => networks.push(*cidr),
-                Peer::Block(cidr, except) => {
-                    let except = except.iter().map(|it| prefix(it).into()).collect();
-                    let outside = Expr::compare(address, Relation::NotEqual, except);
-                    with_exceptions.push(address.is(prefix(cidr)) & outside);
-                }
-                Peer::Nodes(selector) => {
-                    let nodes = self.cluster.hosts.nodes().iter();
-                    for (name, node) in nodes.filter(|(_, node)| selector.matches(&node.labels)) {
-                        let own = self.cluster.hosts.addresses_of(name);
-                        let addresses = node.listed.iter().chain(&own).copied();
-                        networks.extend(addresses.map(IpNet::from).filter(is_of_family));
-                    }
-                }
-                Peer::Pods(_) if !pods_have_family => {}
-                // "All pods" is matched by the cluster's networks, because an address set would
-                // need a flow for each pod.
-                Peer::Pods(selector)
-                    if port.is_none()
-                        && *selector == PodSelector::all()
-                        && settings.has_hosts()
-                        && !self.cluster.migration.is_active()
-                        && **self.router == *settings.router =>
-                {
-                    let all = settings.cluster_cidrs.iter();
-                    let all = all.chain(&settings.namespace_cidrs).copied();
-                    networks.extend(all.filter(is_of_family));
-                }
-                Peer::Pods(selector) => {
-                    let Some(selector) = self.selectors.get(selector) else {
-                        continue;
-                    };
-                    let group = self.group(*selector, port.cloned());
-                    sets.push(self.address_set(&group, family));
-                    peer_groups.push(group);
-                }
-            }
-        }
-        sets.sort_unstable();
-        sets.dedup();
-        // Stored rows list networks in the order of their text. Another order would rewrite them.
-        networks.sort_by_cached_key(ToString::to_string);
-        networks.dedup();
-        let sets = sets.into_iter().map(Operand::AddressSet);
-        let operands = sets.chain(networks.iter().map(|it| prefix(it).into()));
-        Expr::compare(address, Relation::Equal, operands.collect()) | Expr::any(with_exceptions)
-    }
-
-    /// Returns the name of the address set that has the addresses of a group's ports.
-    fn address_set(&self, group: &GroupKey, family: Family) -> Arc<str> {
-        let group = name_of(group, self.cluster.labels);
-        [&group, "_", family.name].concat().into()
     }
 
     /// Adds an ACL row that applies `verdict` to the packets of a group's ports that meet
@@ -393,29 +353,37 @@ impl Drafting<'_, '_> {
         matches: Expr,
         verdict: Verdict,
     ) {
-        let (port, way, direction) = match self.direction {
+        let (port, way, direction) = match self.place.direction {
             Direction::Ingress => (PortSymbol::Outport, "in", "to-lport"),
             Direction::Egress => (PortSymbol::Inport, "out", "from-lport"),
         };
-        let group = name_of(&applies_to, self.cluster.labels);
-        let (kind, namespace, name) = (self.id.kind, &self.id.namespace, &self.id.name);
-        let policy = match kind {
-            PolicyKind::Network => ["np:", namespace, "/", name].concat(),
-            PolicyKind::Cluster => format!("cnp:{name}"),
-            PolicyKind::Admin => format!("anp:{name}"),
-            PolicyKind::Baseline => format!("banp:{name}"),
+        let group = name_of(&applies_to, self.place.cluster.labels);
+        let (namespace, name) = (&self.id.namespace, &self.id.name);
+        let policy = match self.id.kind {
+            PolicyApi::Kubernetes(PolicyKind::Network) => ["np:", namespace, "/", name].concat(),
+            PolicyApi::Kubernetes(PolicyKind::Cluster) => format!("cnp:{name}"),
+            PolicyApi::Kubernetes(PolicyKind::Admin) => format!("anp:{name}"),
+            PolicyApi::Kubernetes(PolicyKind::Baseline) => format!("banp:{name}"),
+            PolicyApi::Cilium if namespace.is_empty() => format!("ccnp:{name}"),
+            PolicyApi::Cilium => ["cilium:", namespace, "/", name].concat(),
         };
-        let mut ids = vec![(keys::POLICY, [kind.name(), name].join("/").into())];
-        if kind == PolicyKind::Network {
+        let mut ids = vec![(keys::POLICY, [self.id.kind_name(), name].join("/").into())];
+        if !namespace.is_empty() {
             ids.push((keys::NAMESPACE, Arc::clone(namespace)));
         }
-        let rule = [":", way, number].concat();
-        let options = match self.direction {
+        let rule = if self.id.kind == PolicyApi::Cilium {
+            ids.extend(number.split(':').next().map(|it| (cilium::RULE, it.into())));
+            [":", number].concat()
+        } else {
+            [":", way, number].concat()
+        };
+        let options = match self.place.direction {
             Direction::Ingress => TextMap::default(),
             Direction::Egress => TextMap::from_iter([("apply-after-lb", "true")]),
         };
         let row = AclRow {
-            uuid: RowId::<AclRow>::derived(&[&policy, &rule, " ", self.router].concat()).uuid(),
+            uuid: RowId::<AclRow>::derived(&[&policy, &rule, " ", self.place.router].concat())
+                .uuid(),
             name: Some(shortened(&policy, &rule).into()),
             priority: verdict.priority,
             direction: Text::word(direction),
@@ -441,38 +409,6 @@ impl NamedPort {
         let ranges = numbers.map(|number| Port::Range(self.protocol, *number, *number));
         ranges.collect()
     }
-}
-
-/// Returns the match for packets to any of these ports. Named ports are skipped.
-fn ports_match(ports: &[Port]) -> Expr {
-    let symbols = |protocol| match protocol {
-        Protocol::Tcp => (Predicate::Tcp, Symbol::TcpDst),
-        Protocol::Udp => (Predicate::Udp, Symbol::UdpDst),
-        Protocol::Sctp => (Predicate::Sctp, Symbol::SctpDst),
-    };
-    let mut numbers: BTreeMap<Protocol, BTreeSet<u16>> = BTreeMap::new();
-    let mut alternatives = Vec::new();
-    for port in ports {
-        match *port {
-            Port::All(protocol) => alternatives.push(symbols(protocol).0.into()),
-            Port::Range(protocol, first, last) if first == last => {
-                numbers.entry(protocol).or_default().insert(first);
-            }
-            Port::Range(protocol, first, last) => {
-                let (_, field) = symbols(protocol);
-                alternatives.push(field.at_least(first) & field.at_most(last));
-            }
-            Port::Named(..) => {}
-        }
-    }
-    for (protocol, numbers) in numbers {
-        alternatives.push(symbols(protocol).1.one_of(numbers));
-    }
-    Expr::any(alternatives)
-}
-
-fn prefix(network: &IpNet) -> Constant {
-    Constant::prefix(network.addr(), network.prefix_len())
 }
 
 /// Joins the two parts of an ACL's name. Shortens `policy` if the name would exceed [`NAME_MAX`].
@@ -506,41 +442,17 @@ struct Verdict {
     tier: u8,
 }
 
-/// An address family, with its fields in matches.
-#[derive(Clone, Copy)]
-struct Family {
-    /// Suffix in the names of address sets and ACLs.
-    name: &'static str,
-    is_ipv4: bool,
-    source: Symbol,
-    destination: Symbol,
-}
-
 impl Action {
     /// Returns the value for the column `action` of an ACL.
     const fn name(self) -> &'static str {
         match self {
             Self::Allow => "allow-related",
-            Self::Deny => "drop",
+            Self::Deny | Self::Refuse => "drop",
             Self::Pass => "pass",
         }
     }
 }
 
-const FAMILIES: [Family; 2] = [
-    Family {
-        name: "ip4",
-        is_ipv4: true,
-        source: Symbol::Ip4Src,
-        destination: Symbol::Ip4Dst,
-    },
-    Family {
-        name: "ip6",
-        is_ipv4: false,
-        source: Symbol::Ip6Src,
-        destination: Symbol::Ip6Dst,
-    },
-];
 /// The verdict for every rule of a NetworkPolicy. It outranks the ACL that isolates the pods.
 const ALLOWED: Verdict = Verdict {
     action: Action::Allow,
@@ -549,8 +461,13 @@ const ALLOWED: Verdict = Verdict {
 };
 /// ACL priority of step 0 in a cluster-wide policy that has the priority 0.
 const TOP: i64 = 30_000;
-/// Priority of the ACL that isolates the pods of a NetworkPolicy.
+/// Priority of the ACL that isolates the pods of a policy.
 const ISOLATION: i64 = 1000;
+/// The same for a NetworkPolicy while Cilium's kinds are enforced. Packets to a pod's own host
+/// leave the tier just above it (`HOST_NOT_ISOLATED` in the compiler).
+const BELOW_REFUSED: i64 = cilium::REFUSED - 1;
+/// Priority of the denials in Cilium's policies.
+const DENIAL: i64 = 1003;
 /// Number of ACL priorities that are reserved for each priority of a cluster-wide policy.
 pub(super) const STEPS: usize = 25;
 /// Longest name of an ACL that the northbound schema allows, in characters.

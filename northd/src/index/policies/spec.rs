@@ -15,11 +15,14 @@ use ipnet::IpNet;
 use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use weft_schema::internal::cilium::Class;
 use weft_schema::internal::domain_name::Pattern;
 
-pub(super) use self::flows::PORT_FLOWS;
-use self::flows::RULE_FLOWS;
+pub(super) use self::flows::{PORT_FLOWS, RULE_FLOWS};
 use crate::diagnostic::Diagnostic;
+use crate::index::objects::document;
 use crate::index::objects::id::PolicyId;
 use crate::index::objects::protocol::{Protocol, port_number};
 use crate::index::settings::overlap;
@@ -52,6 +55,15 @@ pub(super) enum Rank {
         /// Order among the policies of the same tier. Lower numbers are evaluated first.
         priority: u16,
     },
+    /// A part of one of Cilium's policies. Its denials beat the rules of all such policies and of
+    /// NetworkPolicies, and its other rules add up with theirs.
+    Cilium {
+        /// Its place in `specs`. `None` for `spec`.
+        position: Option<u32>,
+        /// For ingress and egress: true if it denies what no rule allows, provided that it limits
+        /// this direction.
+        isolates: [bool; 2],
+    },
 }
 
 /// The effect of a rule on the packets that it matches.
@@ -62,6 +74,8 @@ pub(super) enum Action {
     Deny,
     /// Skips the remaining rules of this tier. The next tier decides.
     Pass,
+    /// Denies, unless another rule allows. It replaces a rule that weft cannot enforce.
+    Refuse,
 }
 
 /// A rule. It matches a packet to or from any of `peers` that is addressed to any of `ports`.
@@ -72,6 +86,8 @@ pub(super) struct Rule {
     pub(super) peers: Option<Vec<Peer>>,
     /// `None` matches every IP packet. An empty list matches none.
     pub(super) ports: Option<Vec<Port>>,
+    /// Its place in its list, in one of Cilium's policies. 0 in the other kinds.
+    pub(super) position: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,6 +99,31 @@ pub(super) enum Peer {
     Nodes(LabelSelector),
     /// The addresses that the sender has resolved a matching name to.
     Domain(Pattern),
+    /// All addresses of some classes.
+    Class(Classes),
+    /// Those addresses of a `Block` or of `Nodes` that have one of some classes.
+    Within(Classes, Box<Peer>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Classes {
+    Only(Class),
+    /// All but the world.
+    Cluster,
+}
+
+impl Peer {
+    pub(super) fn of_class(self, class: Class) -> Self {
+        Self::Within(Classes::Only(class), Box::new(self))
+    }
+
+    /// Returns it without its condition on the class.
+    fn addresses(&self) -> &Self {
+        match self {
+            Self::Within(_, inner) => inner,
+            other => other,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,6 +134,8 @@ pub(super) enum Port {
     Range(Protocol, u16, u16),
     /// A port name, which the receiving pod resolves to a number. `None` is any protocol.
     Named(Option<Protocol>, String),
+    /// A type of ICMP, for IPv4 (`true`) or IPv6. `None` is any type.
+    Icmp(bool, Option<u8>),
 }
 
 impl Spec {
@@ -108,7 +151,7 @@ impl Spec {
         let peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
         let peers = peers.filter_map(|peer| match peer {
             Peer::Pods(selector) => Some(selector.clone()),
-            Peer::Block(..) | Peer::Nodes(_) | Peer::Domain(_) => None,
+            _ => None,
         });
         let mut selectors: BTreeSet<PodSelector> = peers.collect();
         selectors.insert(self.pods.clone());
@@ -135,7 +178,13 @@ impl Spec {
     /// Returns whether any rule has nodes as a peer.
     pub(super) fn names_nodes(&self) -> bool {
         let mut peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
-        peers.any(|peer| matches!(peer, Peer::Nodes(_)))
+        peers.any(|peer| matches!(peer.addresses(), Peer::Nodes(_)))
+    }
+
+    /// Returns whether any peer depends on the classes of addresses.
+    pub(super) fn names_classes(&self) -> bool {
+        let mut peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
+        matches!(self.rank, Rank::Cilium { .. }) && peers.any(|it| !matches!(it, Peer::Pods(_)))
     }
 
     /// Returns whether any rule has a domain name as a peer.
@@ -149,7 +198,7 @@ impl Rule {
     pub(super) fn domains(&self) -> impl Iterator<Item = &Pattern> {
         self.peers.iter().flatten().filter_map(|peer| match peer {
             Peer::Domain(pattern) => Some(pattern),
-            Peer::Pods(_) | Peer::Block(..) | Peer::Nodes(_) => None,
+            _ => None,
         })
     }
 
@@ -256,6 +305,14 @@ impl Reading<'_> {
         None
     }
 
+    /// Deserializes a part of the policy. On an error, reports the path below `field`.
+    pub(super) fn parse<T: DeserializeOwned>(&mut self, field: &str, written: &Value) -> Option<T> {
+        match document::parse(field, written) {
+            Ok(parsed) => Some(parsed),
+            Err((field, message)) => self.reject(field, message),
+        }
+    }
+
     /// Appends "; until then `effect`" to the message of each problem from index `first` on.
     pub(super) fn add_consequence(&mut self, first: usize, effect: &str) {
         for problem in self.problems.iter_mut().skip(first) {
@@ -301,6 +358,7 @@ impl Reading<'_> {
                 action,
                 peers,
                 ports,
+                position: 0,
             };
             match rule.flows() {
                 ..=RULE_FLOWS => read.push(rule),
@@ -403,6 +461,6 @@ impl Reading<'_> {
 }
 
 /// Most peers in one rule. Each needs at least one flow, and the flows of an ACL are limited.
-const PEERS_MAX: usize = 4_000;
+pub(super) const PEERS_MAX: usize = 4_000;
 /// Most exceptions in one `ipBlock`. Each can need one flow for each bit of its prefix.
-const EXCEPTIONS_MAX: usize = 250;
+pub(super) const EXCEPTIONS_MAX: usize = 250;

@@ -81,17 +81,17 @@ fn adapt(mut rule: Rule, own: &[IpNet], shown: &[IpNet]) -> Vec<Rule> {
     let denial = (!denied.is_empty()).then(|| Rule {
         action: Action::Deny,
         peers: Some(denied),
-        ports: rule.ports.clone(),
+        ..rule.clone()
     });
     rule.peers = rule.peers.and(Some(peers));
     std::iter::once(rule).chain(denial).collect()
 }
 
 impl Spec {
-    /// Returns whether a rule has a network as peer. Then the ACLs must be recomputed when the
-    /// subnets of a tenant change.
+    /// Returns whether a rule has a network or a class as peer. Then the ACLs must be recomputed
+    /// when the subnets of a tenant change.
     pub(super) fn names_networks(&self) -> bool {
-        self.rules().any(Rule::names_blocks)
+        self.rules().any(Rule::names_blocks) || self.names_classes()
     }
 }
 
@@ -118,7 +118,7 @@ mod tests {
             let rule = Rule {
                 action,
                 peers: Some(vec![block]),
-                ports: None,
+                ..Rule::default()
             };
             let has_shown = |peer: &Peer| matches!(peer, Peer::Block(cidr, but) if cidr.contains(&shown) && !but.contains(&shown));
             let mut rules = adapt(rule, &[own], &[shown]).into_iter();

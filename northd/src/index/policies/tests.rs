@@ -1,5 +1,6 @@
 //! The rows of policies, and how few of them a change affects.
 
+mod cilium;
 mod domain_names;
 mod faults;
 mod limits;

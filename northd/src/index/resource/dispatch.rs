@@ -15,14 +15,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 use weft_schema::internal::kinds::{BuiltInKind, CustomKind, KindId};
 
-use super::{Custom, Resource};
+use super::{Body, Custom, Resource};
 use crate::diagnostic::ObjectRef;
 use crate::index::Index;
 use crate::index::edge::metallb::{self, Written};
 use crate::index::edge::{bgp, egress, pools};
 use crate::index::objects::document::Document;
-use crate::index::objects::id::{NetworkId, PodId, PolicyId, PolicyKind, ServiceId};
+use crate::index::objects::id::{NetworkId, PodId, PolicyApi, PolicyId, PolicyKind, ServiceId};
 use crate::index::objects::object::{ClusterPolicy, NetworkDefinition};
+use crate::index::policies::cilium::{CidrGroup, Others};
 use crate::index::problems::Subject;
 use crate::index::workloads::guests::{self, GuestMac};
 use crate::index::workloads::labels::PodSelector;
@@ -34,6 +35,9 @@ pub(super) enum Content {
     Bgp(Written<bgp::spec::Content>),
     Egress(Written<egress::spec::Content>),
     Guest(GuestMac),
+    /// The fields `spec` and `specs` of a policy. Their meaning depends on other objects.
+    Cilium(Value),
+    CidrGroup(CidrGroup),
 }
 
 impl Custom {
@@ -41,15 +45,39 @@ impl Custom {
     pub(crate) fn pods(&self) -> Option<&PodSelector> {
         match &self.content {
             Content::Egress(it) => it.content.selector.as_ref(),
-            Content::Pool(_) | Content::Bgp(_) | Content::Guest(_) => None,
+            Content::Pool(_)
+            | Content::Bgp(_)
+            | Content::Guest(_)
+            | Content::Cilium(_)
+            | Content::CidrGroup(_) => None,
         }
     }
 }
 
 impl Resource {
-    /// Parses an object of a custom resource.
+    /// Like [`Resource::of_body`], for an object without `specs`.
     pub(crate) fn custom(kind: CustomKind, metadata: ObjectMeta, spec: Value) -> Self {
-        let document = Document { metadata, spec };
+        let specs = Value::Null;
+        Self::of_body(
+            kind,
+            Body {
+                metadata,
+                spec,
+                specs,
+            },
+        )
+    }
+
+    /// Parses an object of a custom resource.
+    pub(crate) fn of_body(
+        kind: CustomKind,
+        Body {
+            metadata,
+            spec,
+            specs,
+        }: Body,
+    ) -> Self {
+        let mut document = Document { metadata, spec };
         let policy = |kind, Document { metadata, spec }| {
             Self::ClusterPolicy(Box::new(ClusterPolicy {
                 kind,
@@ -79,6 +107,13 @@ impl Resource {
             CustomKind::BGPPeer => bgp(bgp::spec::read_peer),
             CustomKind::EgressIP => Content::Egress(Written::read(&document, egress::spec::read)),
             CustomKind::VirtualMachineInstance => Content::Guest(guests::read_mac(&document)),
+            CustomKind::CiliumNetworkPolicy | CustomKind::CiliumClusterwideNetworkPolicy => {
+                Content::Cilium(Value::from_iter([
+                    ("spec", document.spec.take()),
+                    ("specs", specs),
+                ]))
+            }
+            CustomKind::CiliumCIDRGroup => Content::CidrGroup(CidrGroup::read(&document)),
         };
         Self::Custom(Box::new(Custom {
             kind,
@@ -130,6 +165,20 @@ impl Index {
                 (self.egress).apply(&reference.name, written, &mut self.labels);
             }
             Content::Guest(mac) => self.set_guest(&reference, Some(mac)),
+            Content::Cilium(body) => {
+                let id = PolicyId::new(PolicyApi::Cilium, &reference.namespace, &reference.name);
+                let mut others = Others {
+                    settings: &self.settings,
+                    services: &self.services,
+                    policies: &mut self.policies,
+                    labels: &mut self.labels,
+                };
+                self.cilium
+                    .apply(id, (&object.metadata, &body), &mut others);
+            }
+            Content::CidrGroup(group) => {
+                (self.cilium).set_group(&reference.name, Some(group), &mut self.problems);
+            }
         }
     }
 
@@ -201,11 +250,18 @@ impl Index {
                 (self.egress).remove(&object.name, &mut self.labels, &mut self.problems);
             }
             CustomKind::VirtualMachineInstance => self.set_guest(object, None),
+            CustomKind::CiliumNetworkPolicy | CustomKind::CiliumClusterwideNetworkPolicy => {
+                self.delete_policy(PolicyApi::Cilium, object);
+            }
+            CustomKind::CiliumCIDRGroup => {
+                (self.cilium).set_group(&object.name, None, &mut self.problems);
+            }
         }
     }
 
-    fn delete_policy(&mut self, kind: PolicyKind, object: &ObjectRef) {
+    fn delete_policy(&mut self, kind: impl Into<PolicyApi>, object: &ObjectRef) {
         let policy = PolicyId::new(kind, &object.namespace, &object.name);
+        self.cilium.forget(&policy);
         (self.policies).remove(&policy, &mut self.labels, &mut self.problems);
     }
 
@@ -260,6 +316,7 @@ impl Index {
             .chain(self.pools.objects.all.keys().cloned())
             .chain(self.bgp.objects.all.keys().cloned())
             .chain(self.egress.references())
+            .chain(self.cilium.references())
             .chain(self.guests.references().cloned())
             .chain(self.problems.foreign().cloned())
     }

@@ -34,7 +34,7 @@ pub type Unserved = (String, String);
 /// connect to them directly.
 #[derive(Debug)]
 pub(super) struct Headless {
-    selector: BTreeMap<String, String>,
+    pub(super) selector: BTreeMap<String, String>,
     ports: Vec<core::ServicePort>,
 }
 

@@ -194,6 +194,10 @@ let message = format!("the name \"{name}\" fits no {protocol} port of the Servic
 })
     }
 
+    pub(super) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.endpoints.iter().map(|(address, _)| *address)
+    }
+
     /// Adds this slice's endpoints for the Service's port with this name and protocol, if it has
     /// that port.
     pub(super) fn add_to(&self, endpoints: &mut Endpoints, name: &str, protocol: Protocol) {

@@ -23,11 +23,11 @@ use std::sync::Arc;
 use weft_schema::internal::SmallSet;
 
 use self::namespace::Namespace;
-use self::pod_labels::PodLabels;
 use super::identity::Digest;
 use crate::index::objects::id::PodId;
 
-pub(crate) use self::selector::{LabelSelector, LabelSet, PodSelector};
+pub(crate) use self::pod_labels::PodLabels;
+pub(crate) use self::selector::{HasLabels, LabelSelector, LabelSet, PodSelector};
 
 /// A selector that is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

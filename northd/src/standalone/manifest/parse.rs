@@ -89,7 +89,8 @@ fn add_object(path: &Path, json: &Json, head: Head, parsed: &mut Parsed) {
     let kind = head.kind.unwrap_or_default();
     let api_version = head.api_version.unwrap_or_default();
     // A *foreign* kind is a policy of another network plugin, which weft does not enforce.
-    let is_foreign = ForeignKind::find(&api_version, &kind).is_some();
+    let is_foreign = ForeignKind::find(&api_version, &kind)
+        .is_some_and(|it| Kind::named(&kind).is_none_or(|own| own.api.group != it.group));
     let namespace = metadata.namespace.unwrap_or_default();
     let mut reference = ObjectRef::new(&kind, &namespace, &metadata.name.unwrap_or_default());
     if is_foreign {
@@ -194,9 +195,34 @@ fn read_object(
 
 /// Reads an object of a custom resource.
 fn read_custom(json: &Json, kind: CustomKind, faults: &mut Vec<Fault>) -> Result<Resource, Fault> {
+    if matches!(
+        kind,
+        CustomKind::CiliumNetworkPolicy | CustomKind::CiliumClusterwideNetworkPolicy
+    ) {
+        let mut written = Written::read(json)?;
+        let mut specs = written.take_specs();
+        if kind == CustomKind::CiliumNetworkPolicy {
+            faults.extend(written.check_metadata(json).err());
+        }
+        if let Err(fault) = written.check_places(json, "it allows nothing") {
+            faults.push(fault);
+            let listed = specs.as_array_mut().into_iter().flatten();
+            listed
+                .chain([&mut written.spec])
+                .for_each(policy::empty_rules);
+        }
+        let (metadata, spec) = (written.metadata, written.spec);
+        return Ok(Resource::of_body(
+            kind,
+            Body {
+                metadata,
+                spec,
+                specs,
+            },
+        ));
+    }
     if PolicyKind::from_name(kind.name()).is_none() {
-        let Body { metadata, spec } = json.read()?;
-        return Ok(Resource::custom(kind, metadata, spec));
+        return Ok(Resource::of_body(kind, json.read()?));
     }
     let mut written = Written::read(json)?;
     if let Err(fault) = written.check_places(json, "only its rules with Deny apply") {

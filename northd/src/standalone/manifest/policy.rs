@@ -75,6 +75,19 @@ impl Written {
         }
     }
 
+    /// Removes and returns the field `specs`, which Cilium's policies have beside `spec`.
+    pub(super) fn take_specs(&mut self) -> Value {
+        let Some(at) = self.misplaced.iter().position(|it| it == "specs") else {
+            return Value::Null;
+        };
+        self.misplaced.remove(at);
+        let specs = self.spec.as_object_mut().and_then(|it| it.remove("specs"));
+        if self.spec.as_object().is_some_and(Map::is_empty) {
+            self.spec = Value::Null;
+        }
+        specs.unwrap_or_default()
+    }
+
     /// Returns an error for an unknown field of `metadata`. It may be a misspelt `namespace`.
     pub(super) fn check_metadata(&self, json: &Json) -> Result<(), Fault> {
         let Some(field) = &self.unknown else {
@@ -116,6 +129,15 @@ pub(super) fn keep_denials(spec: &mut Value) {
                 let action = rule.get("action").and_then(Value::as_str);
                 !matches!(action, Some("Accept" | "Allow" | "Pass"))
             });
+        }
+    }
+}
+
+/// Makes the rules in a `spec` of Cilium allow nothing. They still isolate its pods.
+pub(super) fn empty_rules(spec: &mut Value) {
+    for direction in ["ingress", "egress"] {
+        if let Some(Value::Array(rules)) = spec.get_mut(direction) {
+            rules.fill(Value::Object(Map::new()));
         }
     }
 }
@@ -171,7 +193,11 @@ pub(super) fn unknown_field(written: &Value, kept: &Value) -> Option<String> {
 }
 
 /// Fields of the `spec` of any kind of policy.
-const OF_SPEC: [&str; 7] = [
+const OF_SPEC: [&str; 11] = [
+    "endpointSelector",
+    "ingressDeny",
+    "egressDeny",
+    "specs",
     "podSelector",
     "policyTypes",
     "ingress",

@@ -32,6 +32,10 @@ pub struct Features {
     pub cluster_domain: String,
     /// Further destinations that pods reach without their egress address.
     pub egress_exceptions: Vec<IpNet>,
+    /// True if Cilium's policies are enforced. Otherwise each is reported.
+    pub enforces_cilium: bool,
+    /// The name by which Cilium's selectors know this cluster.
+    pub cluster_name: String,
 }
 
 impl Features {
@@ -89,6 +93,8 @@ impl Default for Features {
             dns_service: ("kube-system".to_owned(), "kube-dns".to_owned()),
             cluster_domain: "cluster.local".to_owned(),
             egress_exceptions: Vec::new(),
+            enforces_cilium: false,
+            cluster_name: "default".to_owned(),
         }
     }
 }

@@ -10,8 +10,8 @@
 //!                    as receiver   as sender             commit, or drop
 //! ```
 //!
-//! A NetworkPolicy never denies the connection. If one selects the pod, its tier allows the
-//! connection, so baseline policies are not evaluated.
+//! A NetworkPolicy never denies the connection, nor does one of Cilium's. If one selects the pod,
+//! its tier allows the connection, so baseline policies are not evaluated.
 //!
 //! A *tier* is a group of ACLs, and a *step* is the state of a packet in a stage with ACLs
 //! (`acl/step.rs`). The tiers run in this order: administrators, NetworkPolicies, baseline.
@@ -59,7 +59,7 @@ pub(super) fn compile_port(
     modes: u32,
 ) {
     let mut acls = terms.iter().map(|(acl, _)| acl);
-    if !acls.any(|acl| acl.is_of_policy && acl.tier.is_of_administrators()) {
+    if !acls.any(|acl| acl.is_of_policy && acl.tier.is_of_administrators() && !acl.is_of_cilium) {
         return;
     }
     let from = || inport(Arc::clone(&port.name));
@@ -76,8 +76,8 @@ pub(super) fn compile_port(
     add(Stage::LsOutPoliced, priority::HAIRPIN_REPLY, reply, actions);
     let namespaced = Step::Tier(Tier::NAMESPACED);
     for stage in [Stage::LsInAclAfterLb, Stage::LsOutAcl] {
-        let mut own = terms.iter().map(|(_, term)| term);
-        if own.any(|term| term.stage == stage && term.step == namespaced) {
+        let mut own = terms.iter().filter(|(_, term)| term.stage == stage);
+        if own.any(|(acl, term)| term.step == namespaced || acl.is_of_cilium) {
             let matches = from() & namespaced.matches() & is_hairpin(1);
             let allow = vec![Action::next()];
             add(stage, priority::HAIRPIN_SELECTED, matches, allow);

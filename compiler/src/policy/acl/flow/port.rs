@@ -17,7 +17,7 @@
 //! | packets | ACLs that are evaluated |
 //! | --- | --- |
 //! | from the host of the port's node, such as the kubelet's probes ([`mark_host`]) | none |
-//! | to that host | those in the tiers of administrators |
+//! | to that host | those of administrators, and of Cilium's policies |
 //! | from the port to itself, through a load balancer | see [`hairpin`] |
 //!
 //! Must not: add flows for a port that is not policed. Its packets would be tracked without need.
@@ -32,7 +32,7 @@ use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
 use weft_schema::internal::MESH_PROBES;
 use weft_schema::service::{FORWARDED, PROBES};
 
-use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, sample, to};
+use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, peer, sample, to};
 use crate::cells::cell::{self, Reader};
 use crate::guest::live_migration;
 use crate::network::model::{Place, SwitchPort};
@@ -57,6 +57,9 @@ use crate::policy::domain_name::rule::SendingPort;
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let port = reader.read(cell::SwitchPort(uuid)).cloned();
     let Some(port) = port else { return };
+    if port.is_host {
+        peer::compile_host(reader, draft, (uuid, &port));
+    }
     for place in places(reader, uuid) {
         compile_at(reader, draft, (uuid, &port), &place);
     }
@@ -218,20 +221,26 @@ fn enter(
         let first = Step::SenderTier(Tier::FIRST).enter(stage);
         add(stage, priority::SENDER_TIERS, begun, first);
     }
-    let is_host_policed =
-        steps().any(|step| matches!(step, Step::Tier(it) if it.is_of_administrators()));
+    let has_cilium = terms
+        .iter()
+        .any(|it| it.1.stage == stage && it.0.is_of_cilium);
+    let is_host_policed = has_cilium
+        || steps().any(|step| matches!(step, Step::Tier(it) if it.is_of_administrators()));
     let [admin, baseline] = [Tier::ADMIN, Tier::BASELINE].map(Step::Tier);
+    let (skip_priority, skipped) = match has_cilium {
+        true => (priority::HOST_NOT_ISOLATED, Step::Tier(Tier::NAMESPACED)),
+        false => (priority::HOST_TIER_END, admin),
+    };
     for host in hosts.iter().copied() {
         let to_host = || from() & destined_to(host);
         if !is_host_policed {
             add(sending, priority::EXEMPT, to_host(), to(Stage::LsInQos));
             continue;
         }
-        // Only the two tiers of administrators are evaluated. If neither decides, the packet
-        // passes.
+        // No NetworkPolicy isolates the packet. If no other policy decides, it passes.
         for (priority, step, actions) in [
             (priority::HOST_TIERS, Step::Connection, admin.enter(stage)),
-            (priority::HOST_TIER_END, admin, baseline.enter(stage)),
+            (skip_priority, skipped, baseline.enter(stage)),
             (priority::HOST_TIER_END, baseline, vec![Action::next()]),
         ] {
             add(stage, priority, step.matches() & to_host(), actions);
@@ -253,6 +262,29 @@ fn enter(
     if has_early_acls {
         enter_early(&mut add, &from(), is_stateless(Stage::LsInAcl));
     }
+    serve_further_steps(&mut add, port, terms);
+}
+
+/// Adds the flows of [`Step::Peer`] and [`Step::Passed`], if the port's terms need these steps.
+fn serve_further_steps(add: &mut impl AddFlow, port: &SwitchPort, terms: &[(Arc<Acl>, Term)]) {
+    for stage in [Stage::LsInAcl, Stage::LsInAclAfterLb, Stage::LsOutAcl] {
+        let own = || match stage.pipeline() {
+            Pipeline::Ingress => inport(Arc::clone(&port.name)),
+            Pipeline::Egress => outport(Arc::clone(&port.name)),
+        };
+        let terms = || terms.iter().filter(|(_, term)| term.stage == stage);
+        if terms().any(|(acl, _)| acl.compares_class) {
+            peer::enter(add, stage, own());
+        }
+        if terms().any(|(_, term)| is_passing(term)) {
+            let matches = Step::Passed.matches() & own();
+            add(stage, priority::DEFAULT, matches, vec![Action::next()]);
+        }
+    }
+}
+
+fn is_passing(term: &Term) -> bool {
+    term.step == Step::Tier(Tier::BASELINE) && term.verdict.contains(&Step::Passed.set())
 }
 
 /// Adds the flows that send the packets of a port (`from`) to its ACLs before load balancing. If
@@ -341,6 +373,9 @@ fn terms_of(
         let own = acl.terms.iter().filter(|term| term.ports.iter().all(is_in));
         let own = own.filter(&mut is_here);
         terms.extend(own.map(|term| (Arc::clone(&acl), term.clone())));
+    }
+    if !terms.iter().any(|(_, term)| is_passing(term)) {
+        terms.retain(|(_, term)| term.step != Step::Passed);
     }
     terms
 }

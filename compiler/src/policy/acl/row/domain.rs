@@ -17,7 +17,7 @@ use crate::policy::acl::model::{Alternative, Conditions, Domain};
 /// Returns the domain name of an ACL, and its match without the comparison of the label. `None` if
 /// the row has another form. It is then an ordinary ACL.
 pub(super) fn split(row: &AclRow, side: Side, matches: &Expr) -> Option<(Domain, Expr)> {
-    let pattern = Pattern::parse(row.external_ids.get(NAME)?)?;
+    let pattern = Pattern::stored(row.external_ids.get(NAME)?)?;
     let Expr::And(members) = matches else {
         return None;
     };

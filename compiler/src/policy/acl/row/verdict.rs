@@ -17,7 +17,8 @@
 use std::sync::Arc;
 
 use weft_expr::{Action, Pipeline, PortSymbol, Replacement, Severity, Symbol, Verdict};
-use weft_schema::internal::AclRow;
+use weft_schema::internal::{AclRow, cilium};
+use weft_schema::keys;
 
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
 use crate::pipeline::stage::Stage;
@@ -72,6 +73,9 @@ impl Side {
         if row.action == "allow-stateless" && self != Side::Sent {
             steps.push((Step::Stateless, Step::FIRST_TIER.enter(self.stage())));
         }
+        if tier == Tier::BASELINE && cilium::isolates(row) {
+            steps.push((Step::Passed, verdict(row, self, step, drops_by_default)));
+        }
         steps
     }
 }
@@ -86,7 +90,8 @@ pub(super) fn priority(priority: i64, denies: bool) -> u16 {
 }
 
 /// Returns the actions for a packet that matches the ACL in `step`. `drops_by_default` is true if
-/// packets that pass the last tier are dropped. Otherwise `pass` in that tier acts like `allow`.
+/// packets that pass the last tier are dropped. Otherwise `pass` in that tier acts like `allow`,
+/// unless one of Cilium's policies isolates the port.
 fn verdict(row: &AclRow, side: Side, step: Step, drops_by_default: bool) -> Vec<Action> {
     let stage = side.stage();
     let denied = Step::Denied.enter(match stage.pipeline() {
@@ -98,6 +103,9 @@ fn verdict(row: &AclRow, side: Side, step: Step, drops_by_default: bool) -> Vec<
         ("reject", _) => (Verdict::Reject, [vec![reject(stage)], denied].concat()),
         ("pass", Some(next)) => (Verdict::Pass, next.enter(stage)),
         ("pass", None) if drops_by_default => (Verdict::Pass, denied),
+        ("pass", None) if row.external_ids.contains_key(keys::POLICY) => {
+            (Verdict::Pass, Step::Passed.enter(stage))
+        }
         ("allow-stateless", _) if side != Side::Sent => (Verdict::Allow, allow_untracked(stage)),
         _ => {
             let label = u32::try_from(row.label).unwrap_or(0);

@@ -105,7 +105,9 @@ impl Addresses {
     pub(super) fn learn(&mut self, answer: &DnsAnswer, now: Instant) -> bool {
         let matching = answer.names.iter().flat_map(|name| Pattern::matching(name));
         let matching = matching.filter_map(|it| Some(self.rules.get_key_value(&it)?.0.clone()));
-        let patterns = BTreeSet::from_iter(matching);
+        let globs = self.rules.range(Pattern::globs()).map(|(glob, _)| glob);
+        let globs = globs.filter(|glob| answer.names.iter().any(|it| glob.matches(it)));
+        let patterns = BTreeSet::from_iter(matching.chain(globs.cloned()));
         if patterns.is_empty() {
             return false;
         }

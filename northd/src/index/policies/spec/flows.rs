@@ -28,10 +28,15 @@ impl Rule {
     /// conjunctive match, so peers and ports add up instead of multiplying. One more flow carries
     /// the verdict.
     pub(crate) fn flows(&self) -> usize {
-        let peers = self.peers.iter().flatten().map(|peer| match peer {
-            Peer::Block(cidr, except) => prefixes(*cidr, except),
-            Peer::Pods(_) | Peer::Nodes(_) | Peer::Domain(_) => 1,
-        });
+        let peers = self
+            .peers
+            .iter()
+            .flatten()
+            .map(|peer| match peer.addresses() {
+                Peer::Block(cidr, except) => prefixes(*cidr, except),
+                Peer::Domain(pattern) if pattern.is_glob() => GLOB_FLOWS,
+                _ => 1,
+            });
         let ports = self.ports.iter().flatten().map(|port| match port {
             Port::Range(_, first, last) => masks(*first, *last).saturating_mul(PORT_FLOWS),
             _ => PORT_FLOWS,
@@ -66,6 +71,9 @@ fn prefixes(network: IpNet, except: &[IpNet]) -> usize {
 }
 
 /// Most flows for one rule. It is below the 8,192 at which the compiler refuses an ACL.
-pub(super) const RULE_FLOWS: usize = 8_000;
+pub(crate) const RULE_FLOWS: usize = 8_000;
+/// The flows that a domain name with stars counts as. The controller compares each DNS answer of a
+/// pod with all of them, so there must be few.
+const GLOB_FLOWS: usize = 50;
 /// Flows for one port or masked range of ports: one in each address family.
 pub(crate) const PORT_FLOWS: usize = 2;

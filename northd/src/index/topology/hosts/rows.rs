@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::internal::PortRow;
 use weft_schema::internal::settings::Encapsulation;
-use weft_schema::internal::{direct, vxlan};
+use weft_schema::internal::{cilium, direct, vxlan};
 use weft_schema::nb::{LoadBalancer, LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::service::NODE_PORTS;
 use weft_schema::{RowId, keys};
@@ -111,14 +111,17 @@ impl Hosts {
         ]);
         let zone = self.nodes.get(node).and_then(|node| node.zone.clone());
         external_ids.extend(zone.map(|zone| (keys::ZONE.to_owned(), zone.to_string())));
+        let mut options = BTreeMap::from([
+            (keys::REQUESTED_CHASSIS.to_owned(), node.to_string()),
+            (keys::HOST.to_owned(), "true".to_owned()),
+            (keys::HOST_PROBES.to_owned(), self.probes()),
+        ]);
+        let listed = self.nodes.get(node).into_iter().flat_map(|it| &it.listed);
+        options.extend(self.for_classes(cilium::NODE_ADDRESSES, listed));
         Some(LogicalSwitchPort {
             uuid: port_id(node),
             name: port_name(node),
-            options: BTreeMap::from([
-                (keys::REQUESTED_CHASSIS.to_owned(), node.to_string()),
-                (keys::HOST.to_owned(), "true".to_owned()),
-                (keys::HOST_PROBES.to_owned(), self.probes()),
-            ]),
+            options,
             addresses: [format!("{mac} {own}")].into(),
             // Packets from outside the cluster arrive here too, with any source address.
             port_security: [mac].into(),
@@ -162,7 +165,26 @@ impl Hosts {
         let networks = networks
             .map(|network| format!("{}/{}", address_at(network, ROUTER), network.prefix_len()));
         let names = (JOIN, &*self.settings.router);
-        port_pair(names, networks.collect(), self.encapsulation(), owned([]))
+        let settings = &self.settings;
+        let pods = [
+            &settings.cluster_cidrs,
+            &settings.namespace_cidrs,
+            &settings.old_cidrs,
+        ];
+        let pods = self.for_classes(cilium::POD_NETWORKS, pods.into_iter().flatten());
+        let options = self.encapsulation().into_iter().chain(pods);
+        port_pair(names, networks.collect(), options, owned([]))
+    }
+
+    /// Returns an option by which switches find the classes of peers. Only Cilium's policies need
+    /// it.
+    fn for_classes(
+        &self,
+        key: &str,
+        words: impl Iterator<Item: std::fmt::Display>,
+    ) -> Option<(String, String)> {
+        let is_needed = self.settings.features.enforces_cilium;
+        is_needed.then(|| (key.to_owned(), joined(words, " ")))
     }
 
     /// Returns the option for the setting `encapsulation`. Geneve needs none.

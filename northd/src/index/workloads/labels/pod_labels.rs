@@ -2,6 +2,8 @@
 //!
 //! Each workload has a set, and each pod of a StatefulSet. A tree would take 640 bytes for two.
 
+use weft_schema::internal::cilium::ACCOUNT_LABEL;
+
 use super::selector::{HasLabels, LabelSet};
 
 /// Keys with their values, sorted by key.
@@ -9,16 +11,20 @@ use super::selector::{HasLabels, LabelSet};
 pub(crate) struct PodLabels(Box<[(Box<str>, Box<str>)]>);
 
 impl PodLabels {
-    pub(super) fn of(labels: &LabelSet) -> Self {
+    pub(crate) fn of(labels: &LabelSet) -> Self {
         let pairs = labels.iter();
         Self(Box::from_iter(pairs.map(|(key, value)| {
             (key.as_str().into(), value.as_str().into())
         })))
     }
 
+    /// Returns the labels that the object itself has.
     pub(crate) fn to_set(&self) -> LabelSet {
         let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-        self.iter().map(owned).collect()
+        self.iter()
+            .filter(|it| it.0 != ACCOUNT_LABEL)
+            .map(owned)
+            .collect()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {

@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
+use weft_schema::internal::cilium::ACCOUNT_LABEL;
 
 /// Labels of an object.
 pub(crate) type LabelSet = BTreeMap<String, String>;
@@ -144,6 +145,7 @@ impl LabelSelector {
     /// The anchors of the selector. Every object that matches has at least one of them.
     pub(super) fn anchors(&self) -> Vec<Anchor> {
         let anchors = self.requirements.iter().find_map(|it| match it {
+            Requirement::In(key, _) | Requirement::Exists(key) if key == ACCOUNT_LABEL => None,
             Requirement::In(key, values) => {
                 let label = |value: &String| Anchor::new(key, Some(value));
                 Some(values.iter().map(label).collect())
@@ -157,15 +159,21 @@ impl LabelSelector {
 
 impl Requirement {
     fn is_met_by(&self, labels: &impl HasLabels) -> bool {
+        // The default account has no label, so that its pods keep their identities.
+        let label = |key: &str| {
+            labels
+                .label(key)
+                .or((key == ACCOUNT_LABEL).then_some("default"))
+        };
         let has_one_of = |key, values: &Values| {
             let is_listed = |own| values.binary_search_by(|it| it.as_str().cmp(own)).is_ok();
-            labels.label(key).is_some_and(is_listed)
+            label(key).is_some_and(is_listed)
         };
         match self {
             Self::In(key, values) => has_one_of(key, values),
-            Self::Exists(key) => labels.label(key).is_some(),
+            Self::Exists(key) => label(key).is_some(),
             Self::NotIn(key, values) => !has_one_of(key, values),
-            Self::DoesNotExist(key) => labels.label(key).is_none(),
+            Self::DoesNotExist(key) => label(key).is_none(),
         }
     }
 }
