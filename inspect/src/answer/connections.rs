@@ -247,9 +247,12 @@ pub(crate) fn verdict_text(line: &Connection) -> String {
         Verdict::Allowed => "allowed",
         Verdict::Denied => "denied",
     };
-    let policies = line.rules.iter();
-    let mut policies =
-        Vec::from_iter(policies.map(|it| it.policy.trim_start_matches("NetworkPolicy ")));
+    let policies = line.rules.iter().map(|it| match it.acl.split(':').nth(2) {
+        // One of these policies may both allow and deny, in several lists.
+        Some(rule) if it.policy.starts_with("Cilium") => format!("{}, {rule}", it.policy),
+        _ => it.policy.trim_start_matches("NetworkPolicy ").to_owned(),
+    });
+    let mut policies = Vec::from_iter(policies);
     policies.dedup();
     let mut text = word(line.verdict).to_owned();
     if !policies.is_empty() {

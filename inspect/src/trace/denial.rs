@@ -7,8 +7,7 @@ use std::net::IpAddr;
 use weft_compiler::internal::{Event, Outcome};
 use weft_expr::{Pipeline, Symbol};
 use weft_schema::internal::PortRow;
-use weft_schema::internal::WORKLOAD;
-use weft_schema::{keys, tier};
+use weft_schema::internal::{WORKLOAD, cilium};
 
 use super::Sending;
 use super::paths::destination;
@@ -39,8 +38,7 @@ pub(super) fn of(
         }
         None
     })?;
-    // Only NetworkPolicies have this tier and this key.
-    if acl.tier != i64::from(tier::NAMESPACED) || !acl.external_ids.contains_key(keys::POLICY) {
+    if !cilium::isolates(acl) {
         return None;
     }
     let packet = &sending.packet;

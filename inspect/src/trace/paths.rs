@@ -17,8 +17,8 @@ use weft_compiler::pipeline::DatapathKind;
 use weft_compiler::tap::SynProbe;
 use weft_expr::{Action, Backend, NatSide, Packet, Pipeline, Replacement, Symbol};
 use weft_schema::internal::held::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy, Nat};
-use weft_schema::internal::{PASSTHRU, SOURCE_RANGES};
-use weft_schema::{Table as _, keys, tier};
+use weft_schema::internal::{PASSTHRU, SOURCE_RANGES, cilium};
+use weft_schema::{Table as _, keys};
 
 use super::Sending;
 use super::routing::{self, NextHop};
@@ -595,7 +595,7 @@ impl<'a> Walk<'a> {
 fn denial(acl: &Acl) -> (String, Option<String>) {
     let (policy, direction) = (policy_of(acl), direction(acl));
     let is_policy = acl.external_ids.contains_key(keys::POLICY);
-    if is_policy && acl.tier == i64::from(tier::NAMESPACED) {
+    if cilium::isolates(acl) {
         let (own, peer) = if direction == "egress" {
             ("sender", "receiver")
         } else {
@@ -607,6 +607,18 @@ fn denial(acl: &Acl) -> (String, Option<String>) {
         return (
             format!("{policy} isolates the {own}, and no rule allows this"),
             Some(remedy),
+        );
+    }
+    if let Some(rule) = cilium::rule_of(acl) {
+        let remedy = match acl.priority {
+            cilium::REFUSED => {
+                "weft cannot enforce all of that rule. `weft status` names the field."
+            }
+            _ => "No rule of a NetworkPolicy or of Cilium's kinds overrides a rule that denies.",
+        };
+        return (
+            format!("{policy} denies it in {rule}"),
+            Some(remedy.to_owned()),
         );
     }
     let remedy = match is_policy {

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use weft_compiler::Compiler;
 use weft_compiler::internal::{Event, Outcome, trace_domain_names, trace_with_holders};
 use weft_schema::internal::PortRow;
-use weft_schema::internal::domain_name::Pattern;
 use weft_schema::keys;
 
 use super::{Sending, Unsent, locate, packet, paths};
@@ -78,8 +77,8 @@ impl<'a> Attempt<'a> {
         let by_name = trace_domain_names(compiler, BTreeMap::new(), entrance, &sending.packet, &[]);
         for (pattern, outcome) in by_name {
             let verdict = verdict_of(&outcome, directory).filter(|it| it.0 == Verdict::Allowed);
-            let mut known = names.iter().flat_map(|it| Pattern::matching(it));
-            if verdict.is_some() && (names.is_empty() || known.any(|it| it == pattern)) {
+            let is_known = names.iter().any(|it| pattern.matches(it));
+            if verdict.is_some() && (names.is_empty() || is_known) {
                 return verdict.filter(|_| !names.is_empty());
             }
         }

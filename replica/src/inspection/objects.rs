@@ -13,7 +13,7 @@ use weft_inspect::internal::connections::Selection;
 use weft_inspect::internal::{Facts, ProblemFact, add_remedy};
 use weft_inspect::query::{Receiver, Unresolved};
 use weft_inspect::snapshot::ProblemKind;
-use weft_northd::index::{Index, PolicyKind, Unserved};
+use weft_northd::index::{Index, Unserved};
 use weft_northd::inquiry::Inquiry;
 use weft_northd::internal::{labels_of_pod, migration_progress, node_with, ports_with_labels};
 use weft_northd::{Diagnostic, ObjectRef};
@@ -148,7 +148,7 @@ fn complete(snapshot: &mut Facts, index: &Index, problems: &[Diagnostic]) {
 
 fn kind_of(object: &ObjectRef) -> ProblemKind {
     // All kinds of other networks are policies.
-    if !object.api_version.is_empty() || PolicyKind::from_name(&object.kind).is_some() {
+    if !object.api_version.is_empty() || object.kind.ends_with("NetworkPolicy") {
         return ProblemKind::Policy;
     }
     match KindId::named(&object.kind) {
