@@ -9,6 +9,7 @@
 
 mod answer;
 mod balancers;
+mod cilium;
 mod cluster;
 mod memory;
 mod platform;

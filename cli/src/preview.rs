@@ -67,13 +67,21 @@ pub(crate) fn suggest(arguments: &mut arguments::Suggest) -> Result<ExitCode> {
 
 async fn preview(arguments: &arguments::Preview) -> Result<Answer, Answer> {
     let sources = &arguments.sources;
-    let present = Present::read(&sources.objects, arguments.namespace.as_deref()).await?;
-    let change = Change {
+    let mut present = Present::read(&sources.objects, arguments.namespace.as_deref()).await?;
+    if arguments.filename.is_empty() && arguments.delete.is_empty() && !present.switches_on {
+        return Err(Answer::usage(
+            "The change is missing; add -f or --delete. --set alone is a change only if it switches ciliumPolicies to enforce in a cluster.",
+        ));
+    }
+    let mut change = Change {
         applied: files::read_change(&arguments.filename, &present.namespace)?,
         deleted: files::read_change(&arguments.delete, &present.namespace)?,
         prunes: arguments.prune,
         ignored_kinds: arguments.ignore_kind.clone(),
     };
+    if present.switches_on {
+        change.switch_on(present.cluster.take_cilium_policies());
+    }
     let statements = files::statements(&arguments.assert, &present.namespace)?;
     let preview = Preview::new(&present.cluster, change).asserting(&statements);
     let mut record = match arguments.no_record {

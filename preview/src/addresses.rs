@@ -31,6 +31,11 @@ impl Ranges {
             .chain(edits.objects.values().flatten())
         {
             networks.extend(networks_of(object));
+            if matches!(object, Resource::EndpointSlice(_))
+                && edits.cilium.may_name(&object.reference())
+            {
+                networks.extend(listed_endpoints(object));
+            }
         }
         let mut firsts =
             BTreeSet::from([Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()]);
@@ -143,9 +148,27 @@ pub(crate) fn networks_of(object: &Resource) -> BTreeSet<IpNet> {
         Resource::ClusterPolicy(object) => {
             each_text(&object.spec, &mut add);
         }
-        _ => {}
+        other => {
+            networks.extend(other.grouped_networks());
+            let body = other.cilium_policy().map_or(&Value::Null, |it| it.1);
+            each_text(body, &mut |text| {
+                let single = text.parse::<IpAddr>().map(IpNet::from);
+                networks.extend(single.or_else(|_| text.parse()));
+            });
+        }
     }
     networks
+}
+
+/// Returns the addresses of an EndpointSlice that belong to no pod.
+fn listed_endpoints(object: &Resource) -> impl Iterator<Item = IpNet> {
+    let endpoints = match object {
+        Resource::EndpointSlice(slice) => slice.endpoints.as_slice(),
+        _ => &[],
+    };
+    let others = endpoints.iter().filter(|it| it.target_ref.is_none());
+    let texts = others.flat_map(|it| &it.addresses);
+    texts.filter_map(|it| it.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
 fn each_text(value: &Value, visit: &mut impl FnMut(&str)) {

@@ -258,7 +258,9 @@ fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
         .filter(|it| it.workload.kind != STAND_IN);
     let used = BTreeSet::from_iter(real.map(|it| &*it.workload.namespace));
     let idle = edits.objects.iter().filter(|(id, object)| {
-        object.is_some() && id.kind == "NetworkPolicy" && !used.contains(&*id.namespace)
+        object.is_some()
+            && ["NetworkPolicy", "CiliumNetworkPolicy"].contains(&&*id.kind)
+            && !used.contains(&*id.namespace)
     });
     let idle = Vec::from_iter(idle.map(|it| it.0));
     if !idle.is_empty() {

@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use weft_inspect::internal::{Report, count, list};
 use weft_northd::Diagnostic;
-use weft_schema::internal::domain_name::Pattern;
 
 use self::doubts::Scope;
 pub use self::statement::Statement;
@@ -286,9 +285,7 @@ impl<'a> Check<'a> {
                 .outside_in(*range)
                 .is_some_and(|it| network.contains(&it)),
             (Named::Domain(name), Kind::Domain(own)) => {
-                own == name
-                    || claim != Claim::Reaches
-                        && Pattern::matching(&own.to_string()).any(|it| it == *name)
+                own == name || claim != Claim::Reaches && name.matches(&own.example())
             }
             _ => false,
         }

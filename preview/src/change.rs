@@ -14,6 +14,7 @@ use weft_northd::index::Pod;
 use weft_northd::internal::{Inventory, Resource, Workload};
 use weft_schema::internal::staged;
 
+use crate::cilium::Needs;
 use crate::cluster::{Cluster, Origin, WorkloadId};
 
 /// Returns whether an object is a policy that weft does not enforce.
@@ -21,7 +22,10 @@ pub(crate) fn is_staged(object: &Resource) -> bool {
     let metadata = match object {
         Resource::NetworkPolicy(policy) => &policy.metadata,
         Resource::ClusterPolicy(policy) => &policy.metadata,
-        _ => return false,
+        other => match other.cilium_policy() {
+            Some((metadata, _)) => metadata,
+            None => return false,
+        },
     };
     let annotation = metadata
         .annotations
@@ -43,6 +47,15 @@ pub struct Change {
     pub ignored_kinds: Vec<String>,
 }
 
+impl Change {
+    /// Adds objects that exist already, and that take effect with the change.
+    pub fn switch_on(&mut self, mut objects: Vec<Resource>) {
+        let deleted = references(&self.deleted);
+        objects.retain(|it| !self.prunes && !deleted.contains(&it.reference()));
+        self.applied.objects.splice(..0, objects);
+    }
+}
+
 /// The objects that differ after a change. `None` stands for a deleted one.
 #[derive(Debug, Default)]
 pub(crate) struct Edits {
@@ -58,6 +71,8 @@ pub(crate) struct Edits {
     pub(crate) foreign: BTreeSet<ObjectRef>,
     /// All objects of both sorts after the change. They may have pods that the sample lacks.
     pub(crate) unread: BTreeSet<ObjectRef>,
+    /// What Cilium's policies need, before or after the change.
+    pub(crate) cilium: Needs,
 }
 
 impl Edits {
@@ -111,6 +126,8 @@ impl Edits {
         for object in deleted {
             edits.delete(cluster, object);
         }
+        let changed = edits.objects.values().flatten();
+        edits.cilium = Needs::of(cluster.objects.values().chain(changed));
         edits
     }
 
@@ -123,9 +140,12 @@ impl Edits {
     pub(crate) fn namespaces(&self) -> Option<BTreeSet<String>> {
         let of_objects = self.objects.keys().map(|id| match id.kind.as_str() {
             "Namespace" => Some(id.name.clone()),
-            "Service" | "EndpointSlice" | "NetworkPolicy" | "NetworkAttachmentDefinition" => {
-                Some(id.namespace.clone())
-            }
+            "Service" | "EndpointSlice" if self.cilium.may_name(id) => None,
+            "Service"
+            | "EndpointSlice"
+            | "NetworkPolicy"
+            | "CiliumNetworkPolicy"
+            | "NetworkAttachmentDefinition" => Some(id.namespace.clone()),
             _ => None,
         });
         let of_pods = self.pods.keys().map(|it| &it.0);

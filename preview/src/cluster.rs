@@ -95,6 +95,12 @@ impl Cluster {
         }
     }
 
+    /// Removes and returns Cilium's policies.
+    pub fn take_cilium_policies(&mut self) -> Vec<Resource> {
+        let taken = (self.objects).extract_if(.., |_, it| it.cilium_policy().is_some());
+        taken.map(|it| it.1).collect()
+    }
+
     /// Gives a CronJob the recorded connections of its Jobs that were started by hand, with
     /// `kubectl create job --from`. The record knows the others by their names.
     pub fn adopt_jobs(&self, record: &mut Connections) {

@@ -41,7 +41,7 @@ impl Domains {
             ..Interface::default()
         };
         for name in domains.names.union(asked) {
-            let matching = domains.matching([&name.to_string()]);
+            let matching = domains.matching([&name.example()]);
             add(ends, Kind::Domain(name.clone()), any.clone(), matching);
         }
         for line in lines {
@@ -72,10 +72,13 @@ impl Domains {
 
     /// Returns the names of rules that match one of these.
     fn matching<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Vec<Pattern> {
-        let all = names.into_iter().flat_map(|it| Pattern::matching(it));
-        Vec::from_iter(BTreeSet::from_iter(
-            all.filter(|it| self.names.contains(it)),
-        ))
+        let all = names.into_iter().flat_map(|name| {
+            let globs = self.names.range(Pattern::globs());
+            let globs = globs.filter(|it| it.matches(name)).cloned();
+            let others = Pattern::matching(name).filter(|it| self.names.contains(it));
+            others.chain(globs)
+        });
+        Vec::from_iter(BTreeSet::from_iter(all))
     }
 }
 

@@ -14,6 +14,7 @@ use weft_northd::internal::{Resource, SECONDARY_NETWORKS, written_source_ranges}
 
 use crate::addresses::networks_of;
 use crate::change::{Edits, has_node_ports, is_staged};
+use crate::cilium::other_icmp_type;
 use crate::cluster::{Cluster, Origin};
 use crate::services::{Front, Way};
 
@@ -117,7 +118,7 @@ impl Doubts {
         }
     }
 
-    /// Adds the networks of changed rules that no end stands for.
+    /// Adds the networks and the types of ICMP of changed rules that no trace stands for.
     pub(crate) fn add_networks(&mut self, cluster: &Cluster, edits: &Edits) {
         for (id, new) in &edits.objects {
             let versions = [cluster.objects.get(id), new.as_ref()];
@@ -125,6 +126,10 @@ impl Doubts {
             if matches!(versions, [Some(old), Some(new)] if has_same_rules(old, new)) {
                 continue;
             }
+            let kind = versions.into_iter().flatten().find_map(other_icmp_type);
+            self.of_all.extend(kind.map(|it| {
+                format!("{id} names the ICMP type {it}, and weft compares only echo requests.")
+            }));
             let mut networks = versions.into_iter().flatten().flat_map(networks_of);
             self.of_opening.extend(networks.find_map(|it| {
                 (cluster.lacking_family(id, it)).or_else(|| cluster.lacking_addresses(id, it))
@@ -161,7 +166,10 @@ fn has_same_rules(old: &Resource, new: &Resource) -> bool {
     match (old, new) {
         (Resource::NetworkPolicy(old), Resource::NetworkPolicy(new)) => old.spec == new.spec,
         (Resource::ClusterPolicy(old), Resource::ClusterPolicy(new)) => old.spec == new.spec,
-        _ => networks_of(old) == networks_of(new),
+        _ => {
+            let [before, after] = [old, new].map(|it| it.cilium_policy().map(|it| it.1));
+            before == after && networks_of(old) == networks_of(new)
+        }
     }
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct Ends {
     pub(crate) ranges: Ranges,
     pub(crate) rules: Rules,
     pub(crate) worlds: [World; 2],
+    /// The ends of the nodes, by the addresses of their machines.
+    pub(crate) hosts: FxHashMap<IpAddr, usize>,
     /// For each world, the pods by namespace and address. Tenants may have the same addresses.
     by_address: [FxHashMap<(Arc<str>, IpAddr), usize>; 2],
 }
@@ -84,6 +86,7 @@ impl Ends {
             ranges,
             rules,
             worlds,
+            hosts: FxHashMap::default(),
             by_address: Default::default(),
         };
         let mut of_classes: Vec<usize> = Vec::new();
@@ -99,8 +102,9 @@ impl Ends {
         let mut machines = BTreeMap::from_iter(cluster.nodes());
         for node in sample.nodes {
             let states = ends.take(&host_port(&node));
-            let addresses = by_family(machines.remove(&*node).unwrap_or_default());
-            ends.add(Kind::Node(node, addresses), states);
+            let all = machines.remove(&*node).unwrap_or_default();
+            let end = ends.add(Kind::Node(node, by_family(all.clone())), states);
+            ends.hosts.extend(all.into_iter().map(|it| (it, end)));
         }
         let router = ends.rules.texts.number(&cluster.config.router);
         let networks = &cluster.config.cluster_cidrs;

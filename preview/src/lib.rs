@@ -18,6 +18,7 @@ mod addresses;
 mod answer;
 mod assertion;
 mod change;
+mod cilium;
 mod cluster;
 mod domains;
 mod doubts;

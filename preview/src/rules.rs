@@ -13,6 +13,7 @@ use uuid::Uuid;
 use weft_expr::{Constant, Expr, Operand, Relation, Symbol, parse_match};
 use weft_inspect::internal::connections::Transport;
 use weft_inspect::internal::policy_of;
+use weft_schema::internal::cilium::{self, Class};
 use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::internal::held::Acl;
 use weft_schema::tier;
@@ -67,6 +68,8 @@ enum Peers {
     Any(Vec<Peers>),
     /// The number of a domain name.
     Resolved(u32),
+    /// The bit of a [`Class`], and whether the peer must have it.
+    Class(u8, bool),
     Listed {
         is_ipv4: bool,
         is_negated: bool,
@@ -87,8 +90,9 @@ impl Rules {
             Expr::And(members) => members,
             other => vec![other],
         };
+        let is_of_cilium = cilium::rule_of(row).is_some();
         let mut shape = format!(
-            "{} {} {} {}",
+            "{} {} {} {} {is_of_cilium}",
             row.direction, row.tier, row.priority, row.action
         );
         let (mut peers, mut groups, mut bounds) = (Vec::new(), Vec::new(), Vec::new());
@@ -105,7 +109,7 @@ impl Rules {
             }
         }
         let name = row.external_ids.get(domain_name::NAME);
-        let domain = name.and_then(Pattern::parse);
+        let domain = name.and_then(Pattern::stored);
         let group = domain.as_ref().map(|it| self.texts.number(&it.to_string()));
         peers.extend(group.map(Peers::Resolved));
         self.latest.insert(row.uuid, self.all.len());
@@ -138,6 +142,13 @@ impl Rules {
         let is_ipv4 = match part.symbol() {
             Symbol::Ip4Src | Symbol::Ip4Dst => true,
             Symbol::Ip6Src | Symbol::Ip6Dst => false,
+            Symbol::Reg0 => {
+                let class = CLASSES
+                    .iter()
+                    .find(|it| *part == Symbol::Reg0.bit(it.bit()))?;
+                let is_set = *condition == Symbol::Reg0.bit(class.bit()).is(1);
+                return Some(Peers::Class(class.bit(), is_set));
+            }
             _ => return None,
         };
         let (mut groups, mut networks) = (Vec::new(), Vec::new());
@@ -185,8 +196,8 @@ fn add_bounds(condition: &Expr, bounds: &mut Vec<(Transport, u16)>) {
 
 impl Rule {
     /// Returns whether a peer matches. `groups` are those that have it, in ascending order.
-    pub(crate) fn has_peer(&self, address: IpAddr, groups: &[u32]) -> bool {
-        self.peers.include(address, groups)
+    pub(crate) fn has_peer(&self, peer: (IpAddr, Class), groups: &[u32]) -> bool {
+        self.peers.include(peer, groups)
     }
 
     pub(crate) fn is_egress(&self) -> bool {
@@ -209,6 +220,9 @@ impl Rule {
             "ingress"
         };
         let policy = policy_of(&self.row);
+        if let Some(rule) = cilium::rule_of(&self.row) {
+            return format!("{policy}, {rule}");
+        }
         if self.denies() && self.row.tier == i64::from(tier::NAMESPACED) {
             return format!("{policy}, {direction}");
         }
@@ -221,10 +235,12 @@ impl Rule {
 }
 
 impl Peers {
-    fn include(&self, address: IpAddr, own: &[u32]) -> bool {
+    fn include(&self, peer: (IpAddr, Class), own: &[u32]) -> bool {
+        let (address, class) = peer;
         match self {
-            Peers::All(members) => members.iter().all(|it| it.include(address, own)),
-            Peers::Any(members) => members.iter().any(|it| it.include(address, own)),
+            Peers::All(members) => members.iter().all(|it| it.include(peer, own)),
+            Peers::Any(members) => members.iter().any(|it| it.include(peer, own)),
+            Peers::Class(bit, is_set) => (class.bit() == *bit) == *is_set,
             Peers::Resolved(name) => own.binary_search(name).is_ok(),
             Peers::Listed { is_ipv4, .. } if *is_ipv4 != address.is_ipv4() => false,
             Peers::Listed {
@@ -244,3 +260,5 @@ impl Peers {
         }
     }
 }
+
+const CLASSES: [Class; 4] = [Class::Pod, Class::Host, Class::Node, Class::World];

@@ -20,8 +20,9 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{Namespace, Node};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use weft_northd::index::{ConfigError, Pod};
-use weft_northd::internal::{Resource, Row, Trial, Workload};
+use weft_northd::internal::{CiliumFinding, Resource, Row, Trial, Workload};
 use weft_northd::{Diagnostic, ObjectRef};
+use weft_schema::internal::cilium::ACCOUNT;
 
 use self::stand_ins::Population;
 use self::templates::Templates;
@@ -242,6 +243,7 @@ impl Sampling<'_> {
             let node = pod.node.as_deref();
             let key = (
                 (&pod.labels, Vec::from_iter(ports), pod.is_on_host),
+                pod.annotations.get(ACCOUNT),
                 (self.ranges.are_divided()).then(|| self.ranges_of(pod)),
                 own_edit(pod).map(|it| it.0),
                 node.is_some_and(|it| self.deleted_nodes.contains(it)),
@@ -332,7 +334,9 @@ impl Sampling<'_> {
         }
         let is_needed = |id: &ObjectRef| match id.kind.as_str() {
             "Service" | "EndpointSlice" => {
-                id.namespace == cluster.features.dns_service.0 || self.is_affected(&id.namespace)
+                id.namespace == cluster.features.dns_service.0
+                    || self.is_affected(&id.namespace)
+                    || self.edits.cilium.may_name(id)
             }
             "Namespace" => !self.omitted.contains(id.name.as_str()),
             _ => !self.omitted.contains(id.namespace.as_str()),
@@ -348,7 +352,9 @@ impl Sampling<'_> {
 /// Returns whether a problem is a fault in a policy. Most are also faults for Kubernetes.
 pub(crate) fn is_invalid_policy(problem: &Diagnostic) -> bool {
     let object = problem.object.as_ref();
-    object.is_some_and(|it| it.kind.ends_with("NetworkPolicy")) && problem.field.starts_with("spec")
+    object.is_some_and(|it| it.kind.ends_with("NetworkPolicy"))
+        && problem.field.starts_with("spec")
+        && CiliumFinding::of(problem).is_none_or(|it| it == CiliumFinding::Invalid)
 }
 
 /// Returns a pod as a changed template would recreate it. It keeps its address, and the labels that
@@ -359,6 +365,9 @@ fn rolled_out(pod: &Pod, before: Option<&Workload>, after: &Workload) -> Pod {
         pod.labels.retain(|key, _| !before.labels.contains_key(key));
     }
     pod.labels.extend(template.labels.clone());
+    pod.annotations.remove(ACCOUNT);
+    let account = template.annotations.get_key_value(ACCOUNT);
+    (pod.annotations).extend(account.map(|(key, name)| (key.clone(), name.clone())));
     pod.ports.clone_from(&template.ports);
     pod.is_on_host = template.is_on_host;
     pod

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use weft_inspect::internal::{Fate, Opening};
+use weft_schema::internal::cilium::Class;
 use weft_schema::service::host_port;
 
 use crate::ends::{End, Ends, Kind};
@@ -217,7 +218,7 @@ impl<'a> Situations<'a> {
         })
     }
 
-    /// Returns the endpoints of a pair's front, each with its pod if the sample has it.
+    /// Returns the endpoints of a pair's front, each with its pod or host if the sample has it.
     fn endpoints(&self, pair: Pair, world: usize) -> Vec<(IpAddr, Option<(usize, &'a Interface)>)> {
         let (ends, Receiver::Front(front)) = (self.ends, pair.to) else {
             return Vec::new();
@@ -227,6 +228,7 @@ impl<'a> Situations<'a> {
         let vip = front.vips[world][pair.family].iter();
         let endpoints = vip.flat_map(|it| &it.endpoints).map(|endpoint| {
             let end = ends.pod_with(world, &(Arc::clone(&namespace), endpoint.ip()));
+            let end = end.or_else(|| ends.hosts.get(&endpoint.ip()).copied());
             let pod = end.and_then(|it| Some((it, &ends.all[it].states[world].as_ref()?.main)));
             (endpoint.ip(), pod)
         });
@@ -279,10 +281,15 @@ impl<'a> Situations<'a> {
         let (rules, sender) = (&self.ends.rules.all, route.sender);
         let (groups, ingress) =
             receiver.map_or((&[][..], &[][..]), |it| (&it.groups, &it.rules[1]));
+        let (to, from) = match receiver {
+            Some(it) => ((to, it.class_for(sender)), sender.class_for(it)),
+            None if self.ends.ranges.is_outside(to) => ((to, Class::World), Class::Pod),
+            None => ((to, Class::Pod), Class::Pod),
+        };
         let egress = sender.rules[0].iter();
         let egress = egress.filter(|it| rules[**it].has_peer(to, groups));
-        let ingress = ingress.iter();
-        let ingress = ingress.filter(|it| rules[**it].has_peer(route.source, &sender.groups));
+        let (ingress, from) = (ingress.iter(), (route.source, from));
+        let ingress = ingress.filter(|it| rules[**it].has_peer(from, &sender.groups));
         for rule in egress.chain(ingress) {
             self.key.push(rules[*rule].shape);
             self.met[world].push(*rule);

@@ -101,6 +101,11 @@ pub fn suggest(
             "Staged policies would replace enforced ones, and so open their pods: {replaced}. Leave --staged out, and use weft preview."
         ));
     }
+    let of_cilium = cluster.objects.iter().filter(|(id, object)| {
+        id.kind == "CiliumNetworkPolicy" && id.namespace == namespace && !change::is_staged(object)
+    });
+    let of_cilium = of_cilium.map(|it| it.0.to_string());
+    let others = Vec::from_iter(others.into_iter().cloned().chain(of_cilium));
     if !others.is_empty() {
         let others = list(others);
         text += &comment(&format!(

@@ -1,6 +1,7 @@
 //! Previews of small clusters, from YAML to the lines of the answer.
 
 mod assertions;
+mod cilium;
 mod guard;
 mod models;
 mod record;

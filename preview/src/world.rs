@@ -8,6 +8,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_northd::internal::Row;
 use weft_schema::internal::PortRow;
+use weft_schema::internal::cilium::Class;
 use weft_schema::internal::domain_name::Pattern;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::internal::staged::is_staged;
@@ -148,6 +149,16 @@ impl Interface {
             addresses: by_family(words.filter_map(|it| it.parse().ok())),
             is_restricted: port.options.contains_key(keys::PEERS),
             ..Interface::default()
+        }
+    }
+
+    /// Returns its class for the rules of another interface.
+    pub(crate) fn class_for(&self, other: &Interface) -> Class {
+        match &self.port {
+            None => Class::World,
+            Some(port) if !port.options.contains_key(keys::HOST) => Class::Pod,
+            Some(_) if self.node == other.node => Class::Host,
+            Some(_) => Class::Node,
         }
     }
 

@@ -12,7 +12,7 @@ use super::target::Target;
 /// Options of `weft preview`.
 #[derive(Args, Debug)]
 #[command(
-    group = ArgGroup::new("change").args(["filename", "delete"]).required(true).multiple(true),
+    group = ArgGroup::new("change").args(["filename", "delete", "set"]).required(true).multiple(true),
     after_help = "Examples:
   weft preview -f policy.yaml                 against kubectl's cluster
   weft preview --delete policy.yaml
@@ -20,6 +20,7 @@ use super::target::Target;
   weft preview --manifests old -f new --prune --fail-on open
   weft preview --manifests net -f policy.yaml --record connections.json
   weft preview -f policy.yaml --assert rules.txt
+  weft preview --set ciliumPolicies=enforce   enforce Cilium's policies
 
 It changes nothing.
 Exit status: 0 no recorded connection breaks, 1 one breaks, --fail-on applies or a statement fails, 2 wrong usage, 3 not known."

@@ -16,7 +16,7 @@ use weft_inspect::internal::{Report, count, list};
 use super::cluster::Cluster;
 use super::networks::join;
 use super::values::Values;
-use super::{balancers, memory, networks, nodes, platform, rivals, taints, webhooks};
+use super::{balancers, cilium, memory, networks, nodes, platform, rivals, taints, webhooks};
 
 /// Runs all checks, and returns their findings with the commands that install weft. `given` has the
 /// values of `--set`.
@@ -38,6 +38,7 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
     }
     rivals::check(cluster, &values, &mut report);
     balancers::check(cluster, &mut values, &mut report);
+    cilium::check(cluster, &values, &mut report);
     webhooks::check(cluster, &mut report);
     nodes::check(cluster, &values, &mut report);
     taints::check(cluster, &values, &mut report);

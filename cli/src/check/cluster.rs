@@ -28,6 +28,8 @@ pub(super) struct Cluster {
     pub(super) services: Option<Vec<Value>>,
     /// MetalLB's IPAddressPools.
     pub(super) pools: Vec<Value>,
+    /// Cilium's policies and CIDR groups.
+    pub(super) cilium: Vec<Value>,
     /// The configurations of validating and mutating webhooks.
     pub(super) webhooks: Vec<Value>,
     /// The Service `kubernetes`.

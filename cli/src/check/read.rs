@@ -45,6 +45,13 @@ pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
         service_cidrs: all(read("/apis/networking.k8s.io/v1/servicecidrs").await),
         services: read("/api/v1/services").await["items"].as_array().cloned(),
         pools: all(read("/apis/metallb.io/v1beta1/ipaddresspools").await),
+        cilium: [
+            all(read("/apis/cilium.io/v2/ciliumnetworkpolicies").await),
+            all(read("/apis/cilium.io/v2/ciliumclusterwidenetworkpolicies").await),
+            all(read("/apis/cilium.io/v2alpha1/ciliumcidrgroups").await),
+            all(read("/apis/cilium.io/v2/ciliumcidrgroups").await),
+        ]
+        .concat(),
         webhooks: [
             all(read(&hooks("validating")).await),
             all(read(&hooks("mutating")).await),

@@ -5,7 +5,7 @@
 //!
 //! Invariant: every request to the API server is a GET. The record needs `kubectl exec`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Error, Result};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -31,6 +31,8 @@ pub(super) struct Present {
     pub(super) namespace: String,
     /// A sentence for each document that could not be read.
     pub(super) gaps: Vec<String>,
+    /// True if `--set` enforces Cilium's policies, which the cluster only reports.
+    pub(super) switches_on: bool,
 }
 
 impl Present {
@@ -51,6 +53,7 @@ impl Present {
             cluster,
             namespace,
             gaps: problems.iter().map(ToString::to_string).collect(),
+            switches_on: false,
         })
     }
 
@@ -58,11 +61,15 @@ impl Present {
         let (client, server) = sources.kubeconfig.client().await?;
         let maps = Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE);
         let map = maps.get_opt("weft").await.context(server.clone())?;
-        let settings = settings(&map.unwrap_or_default(), sources);
+        let map = map.unwrap_or_default();
+        let own = weft_operator::internal::in_force(&map, BTreeMap::new());
+        let was_on = own.is_ok_and(|it| it.1.enforces_cilium);
+        let settings = settings(&map, sources);
         let (config, features) = settings.map_err(Error::msg).context("ConfigMap weft")?;
         let inventory = list_cluster(&client, &features).await;
         let inventory = inventory.map_err(Error::msg).context(server)?;
         Ok(Present {
+            switches_on: features.enforces_cilium && !was_on,
             cluster: Cluster::new(inventory, config, features, Origin::ApiServer),
             namespace: namespace.unwrap_or(client.default_namespace()).to_owned(),
             gaps: Vec::new(),

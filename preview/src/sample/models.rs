@@ -21,7 +21,7 @@ impl Sampling<'_> {
     pub(super) fn choose_models(&mut self, cluster: &Cluster) {
         let edits = self.edits;
         let policies = edits.objects.keys().filter(|it| it.kind == "NetworkPolicy");
-        let has_only_policies = policies.count() == edits.len();
+        let has_only_policies = policies.count() == edits.len() && !edits.cilium.has_policies;
         let Some(mut central) = self.namespaces.clone().filter(|_| has_only_policies) else {
             return;
         };

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_northd::ObjectRef;
 use weft_northd::index::{ContainerPort, Pod, Protocol};
 use weft_northd::internal::Resource;
+use weft_schema::internal::cilium::{ACCOUNT, ACCOUNT_LABEL};
 
 use super::wishes::{Labels, NAME, Wish, Wishes, includes};
 use super::{StandIns, Versions};
@@ -43,7 +44,11 @@ impl Population {
         for (world, pod) in pods.iter().flat_map(|it| it.iter().enumerate()) {
             let Some(pod) = pod else { continue };
             all.namespaces.entry(pod.namespace.to_string()).or_default();
-            all.pods.entry(pod.namespace.to_string()).or_default()[world].push(pod.labels.clone());
+            let account = pod.annotations.get(ACCOUNT).cloned();
+            let account = account.filter(|_| edits.cilium.has_policies);
+            let mut labels = pod.labels.clone();
+            labels.extend(account.map(|it| (ACCOUNT_LABEL.to_owned(), it)));
+            all.pods.entry(pod.namespace.to_string()).or_default()[world].push(labels);
         }
         let [mut kept, mut old, mut new]: [Wishes; 3] = Default::default();
         for (id, object) in &cluster.objects {
@@ -133,11 +138,14 @@ impl Population {
         for pods in self.pods.entry(namespace.to_owned()).or_default() {
             pods.push(labels.clone());
         }
+        let mut labels = labels.clone();
+        let account = labels.remove(ACCOUNT_LABEL);
         self.stand_ins.push(Pod {
             namespace: namespace.into(),
             // No real pod has a capital letter in its name.
             name: format!("StandIn{}", self.stand_ins.len()).into(),
-            labels: labels.clone(),
+            labels,
+            annotations: (account.into_iter().map(|it| (ACCOUNT.to_owned(), it))).collect(),
             is_ready: true,
             ..Pod::default()
         });
@@ -162,7 +170,9 @@ pub(super) fn title(pod: &Pod) -> String {
         .labels
         .iter()
         .map(|(key, value)| format!("{key}={value}"));
-    match Vec::from_iter(labels).join(",") {
+    let account = pod.annotations.get(ACCOUNT);
+    let account = account.map(|it| format!("serviceAccount={it}"));
+    match Vec::from_iter(labels.chain(account)).join(",") {
         text if text.is_empty() => "(any pod)".to_owned(),
         text => format!("({text})"),
     }

@@ -11,7 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize as _;
 use serde_json::Value;
-use weft_northd::internal::Resource;
+use weft_northd::internal::{CiliumSelector, Resource};
+
+use crate::cilium::fields;
 
 pub(super) type Labels = BTreeMap<String, String>;
 
@@ -45,7 +47,40 @@ impl Wishes {
             Resource::NetworkPolicy(it) => it.spec.iter().for_each(|it| self.add_policy(&own, it)),
             Resource::Service(it) => it.spec.iter().for_each(|it| self.add_service(&own, it)),
             Resource::ClusterPolicy(it) => self.add_within(&it.spec),
-            _ => {}
+            other => {
+                let body = other.cilium_policy().map_or(&Value::Null, |it| it.1);
+                self.add_cilium(Some(&own[..]).filter(|_| !namespace.is_empty()), body);
+            }
+        }
+    }
+
+    /// `own` is `None` for a policy of the whole cluster.
+    fn add_cilium(&mut self, own: Option<&[Labels]>, body: &Value) {
+        let peers = ["fromEndpoints", "toEndpoints"].map(|it| fields(body, it));
+        let peers = peers.iter().flatten().filter_map(|it| it.as_array());
+        let subjects = fields(body, "endpointSelector").into_iter();
+        let subjects = subjects.map(|it| (it, true));
+        for (selector, is_subject) in subjects.chain(peers.flatten().map(|it| (it, false))) {
+            let selector = LabelSelector::deserialize(selector).unwrap_or_default();
+            // The name of the cluster only decides whether any pod matches.
+            let selector = CiliumSelector::of(&selector, "");
+            let own = own.filter(|_| is_subject || selector.is_local());
+            let [namespaces, pods] = [selector.namespaces, selector.pods].map(|terms| {
+                variants(Some(&LabelSelector {
+                    match_expressions: Some(terms),
+                    match_labels: None,
+                }))
+            });
+            self.add_pairs(own.unwrap_or(&namespaces), &pods);
+        }
+        let lists = fields(body, "ports").into_iter();
+        for port in lists.filter_map(Value::as_array).flatten() {
+            let name = port["port"]
+                .as_str()
+                .filter(|it| it.parse::<u16>().is_err());
+            let protocol = port["protocol"].as_str().map(str::to_uppercase);
+            self.ports
+                .extend(name.map(|it| (it.to_lowercase(), protocol)));
         }
     }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::internal::Statement;
 
 /// Returns the exit status, and the last line of the answer.
-fn checked(cluster: &Cluster, change: Change, text: &str) -> (u8, String) {
+pub(super) fn checked(cluster: &Cluster, change: Change, text: &str) -> (u8, String) {
     let statements = match Statement::parse_all("f", text, "shop") {
         Ok(statements) => statements,
         Err(sentence) => return (2, sentence),

@@ -1,0 +1,86 @@
+//! Cilium's policies: the parts that weft would not enforce as Cilium does.
+//!
+//! northd's own translation finds them. `values` are the Helm values to install with (`values.rs`).
+
+use std::path::Path;
+
+use weft_inspect::internal::{Report, count};
+use weft_northd::Diagnostic;
+use weft_northd::index::Config;
+use weft_northd::internal::{CiliumFinding, Trial, read_manifests};
+use weft_operator::internal::in_force;
+use weft_schema::internal::settings::Features;
+
+use super::cluster::{Cluster, text};
+use super::values::Values;
+
+/// A part that fails closed is a problem if weft will enforce the policies.
+pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
+    let kinds = cluster.cilium.iter().map(|it| text(it, "/kind"));
+    let policies = kinds.filter(|it| it.ends_with("Policy")).count();
+    let map = serde_json::from_value(cluster.settings.clone()).unwrap_or_default();
+    // Another check reports invalid settings.
+    let (true, Ok((_, features))) = (policies > 0, in_force(&map, values.settings())) else {
+        return;
+    };
+    let (is_enforced, all) = (
+        features.enforces_cilium,
+        count(policies, "Cilium policy object"),
+    );
+    if !is_enforced {
+        report.warning(
+            &format!("weft only reports {all}, because ciliumPolicies is report."),
+            &["weft preview --set ciliumPolicies=enforce shows what their enforcement changes."],
+        );
+    }
+    let problems = problems(cluster, features);
+    let (ignored, refused): (Vec<_>, Vec<_>) =
+        (problems.iter()).partition(|it| CiliumFinding::of(it) == Some(CiliumFinding::Ignored));
+    let add = |parts: &[&Diagnostic], advice: &str| {
+        let lines = parts.iter().map(ToString::to_string);
+        Vec::from_iter(lines.chain([advice.to_owned()]))
+    };
+    if !refused.is_empty() {
+        let parts = count(refused.len(), "part");
+        let summary = format!("weft cannot enforce {parts} of Cilium's policies.");
+        let lines = add(
+            &refused,
+            "Correct them. docs/reference/cilium.md lists what weft serves.",
+        );
+        let lines = Vec::from_iter(lines.iter().map(String::as_str));
+        match is_enforced {
+            true => report.problem(&summary, &lines),
+            false => report.warning(&summary, &lines),
+        }
+    } else if is_enforced {
+        report.fine(&format!("weft can enforce {all}."), &[]);
+    }
+    if !ignored.is_empty() {
+        let parts = count(ignored.len(), "part");
+        let lines = add(&ignored, "The rest of each policy is enforced.");
+        let lines = Vec::from_iter(lines.iter().map(String::as_str));
+        report.warning(
+            &format!("weft ignores {parts} of Cilium's policies."),
+            &lines,
+        );
+    }
+}
+
+/// Returns the problems that the objects have while they are enforced.
+fn problems(cluster: &Cluster, mut features: Features) -> Vec<Diagnostic> {
+    features.enforces_cilium = true;
+    let Ok(mut trial) = Trial::new(Config::default(), features) else {
+        return Vec::new();
+    };
+    let mut problems = Vec::new();
+    // One by one, because a group may be listed in two versions.
+    for object in &cluster.cilium {
+        let file = [(Path::new("cluster").into(), object.to_string())];
+        let (inventory, unread) = read_manifests(&file, "default");
+        inventory.objects.into_iter().for_each(|it| trial.apply(it));
+        problems.extend(unread);
+    }
+    let found = trial.settle().1.into_iter();
+    problems.extend(found.filter(|it| CiliumFinding::of(it).is_some()));
+    problems
+}

@@ -1,0 +1,266 @@
+//! Cilium's policies: the verdicts of Cilium's own engine, and previews of changes.
+
+use std::net::IpAddr;
+
+use weft_inspect::internal::connections::Transport;
+use weft_inspect::internal::{Opening, trace_all};
+use weft_northd::internal::{CiliumFinding, Row, Trial};
+use weft_schema::internal::domain_name::{self, Pattern};
+use weft_schema::{keys, service::host_port};
+
+use super::assertions::checked;
+use super::*;
+
+/// The verdicts that weft gives instead, by a part of their case's title. docs/reference/cilium.md
+/// has the reasons.
+const DIFFERENCES: [(&str, &str); 9] = [
+    ("Two kinds of peers", "deny-egress deny-egress"),
+    ("A denial applies to the own host", "allow"),
+    (
+        "before a NetworkPolicy isolates",
+        "deny-ingress deny-ingress",
+    ),
+    ("An error in one of specs", "deny-ingress"),
+    ("A denial ignores toServices", "allow allow allow"),
+    ("ICMP beside ports", "deny-ingress"),
+    ("=== HTTP\n", "deny-ingress deny-ingress allow"),
+    ("HTTP for all peers", "allow deny-ingress"),
+    ("HTTP needs the protocol TCP", "deny-ingress"),
+];
+
+#[test]
+fn traces_and_statements_have_the_verdicts_of_ciliums_engine() {
+    let file = include_str!("cilium-verdicts.txt");
+    let (common, cases) = file.split_once("\n===").unwrap();
+    let (mut count, mut wrong) = (0, Vec::new());
+    for case in cases.split("\n===") {
+        let (title, rest) = case.split_once('\n').unwrap();
+        let objects = rest.lines().filter(|it| !it.starts_with(['?', '!']));
+        let objects = Vec::from_iter(objects).join("\n");
+        let cluster = placed(&format!("{common}\n---\n{objects}\n---\n{SURROUNDINGS}"));
+        let (rows, is_reported) = rows_of(&cluster);
+        assert!(
+            is_reported || !rest.contains("\n!"),
+            "{title} has no problem"
+        );
+        let own = DIFFERENCES
+            .iter()
+            .find(|it| format!("==={title}\n").contains(it.0));
+        let mut own = own.map(|it| it.1.split(' '));
+        for line in rest.lines().filter(|it| it.starts_with('?')) {
+            let [_, from, to, port, theirs, ..] = Vec::from_iter(line.split(' '))[..] else {
+                panic!("{line}");
+            };
+            let expected = own.as_mut().map_or(theirs, |it| it.next().unwrap());
+            count += 1;
+            // Traces send no other ICMP than echo requests. A test of northd has these types.
+            if ["icmp:0", "icmp:13"].contains(&port) {
+                continue;
+            }
+            let traced = traced(&rows, [from, to], port);
+            let stated = statement([from, to], port, expected == "allow");
+            let stated = stated.map(|it| checked(&cluster, Change::default(), &it));
+            if traced != expected || stated.as_ref().is_some_and(|it| it.0 != 0) {
+                wrong.push(format!("{title}: {line}: {traced}, {stated:?}"));
+            }
+        }
+    }
+    assert_eq!((count, wrong), (150, Vec::new()));
+}
+
+/// Returns a cluster with all pods on n1.
+fn placed(text: &str) -> Cluster {
+    let mut cluster = cluster_with(text, "10.128.0.0/14,fd00::/48", Origin::ApiServer);
+    for pod in cluster.groups.values_mut().flat_map(|it| &mut it.pods) {
+        (pod.node, pod.uid) = (Some("n1".into()), Some(pod.name.clone()));
+    }
+    cluster
+}
+
+/// Returns the rows of a cluster, and whether one of Cilium's objects has a problem.
+fn rows_of(cluster: &Cluster) -> (Vec<Row>, bool) {
+    let mut trial = Trial::new(cluster.config.clone(), cluster.features.clone()).unwrap();
+    let pods = cluster.groups.values().flat_map(|it| it.pods.clone());
+    let pods = pods.map(weft_northd::internal::Resource::pod);
+    let objects = cluster.objects.values().cloned();
+    objects.chain(pods).for_each(|it| trial.apply(it));
+    let (rows, problems) = trial.settle();
+    (
+        rows,
+        problems.iter().any(|it| CiliumFinding::of(it).is_some()),
+    )
+}
+
+/// Returns the node of an end that is one, with its address.
+fn node(end: &str) -> Option<(&'static str, &'static str)> {
+    match end {
+        "host" => Some(("n1", "192.0.2.11")),
+        "remote-node" => Some(("n2", "192.0.2.12")),
+        "apiserver-node" => Some(("n3", "192.0.2.13")),
+        _ => None,
+    }
+}
+
+/// Returns the verdict of a trace, in the words of the file.
+fn traced(rows: &[Row], [from, to]: [&str; 2], port: &str) -> &'static str {
+    let pod = |end: &str| end.split_once('/').map(|it| keys::pod_port(it.0, it.1));
+    let (protocol, number) = port.split_once(':').unwrap();
+    let of_pod = rows.iter().find_map(|row| match row {
+        Row::LogicalSwitchPort(it) if Some(it.name.as_str()) == pod(to).as_deref() => {
+            let words = it.addresses.iter().flat_map(|it| it.split(' '));
+            let mut addresses = words.filter_map(|it| it.parse::<IpAddr>().ok());
+            addresses.find(|it| it.is_ipv6() == (protocol == "icmpv6"))
+        }
+        _ => None,
+    });
+    let (name, address) = to
+        .split_once('@')
+        .unwrap_or(("", node(to).map_or(to, |it| it.1)));
+    let acls = rows.iter().filter_map(|row| match row {
+        Row::Acl(acl) => Some(acl),
+        _ => None,
+    });
+    let patterns = acls
+        .clone()
+        .filter_map(|it| Pattern::stored(it.external_ids.get(domain_name::NAME)?));
+    let opening = Opening {
+        from: pod(from).unwrap_or(host_port(node(from).map_or("n1", |it| it.0))),
+        client: from.parse().ok(),
+        to: pod(to),
+        target: of_pod.unwrap_or_else(|| address.parse().unwrap()),
+        protocol: match protocol {
+            "tcp" => Transport::Tcp,
+            "udp" => Transport::Udp,
+            "sctp" => Transport::Sctp,
+            _ => Transport::Icmp,
+        },
+        port: number.parse().unwrap(),
+        resolved: patterns.filter(|it| it.matches(name)).collect(),
+    };
+    let updates = rows.iter().map(|it| it.clone().into_update(true));
+    let fate = trace_all(updates.collect(), &[opening]).remove(0);
+    let mut denials = acls.filter(|it| fate.acls.contains(&it.uuid) && it.action == "drop");
+    match (fate.is_delivered, denials.next()) {
+        (true, None) => "allow",
+        (false, Some(acl)) if acl.direction == "from-lport" => "deny-egress",
+        (false, Some(_)) => "deny-ingress",
+        _ => "lost",
+    }
+}
+
+/// Returns a verdict as a statement. `None` if statements cannot distinguish it: they cover both
+/// families, and a name has no address.
+fn statement(ends: [&str; 2], port: &str, is_allowed: bool) -> Option<String> {
+    let [from, to] = ends.map(|end| match (node(end), end.split_once('@')) {
+        (Some((name, _)), _) => Some(format!("node/{name}")),
+        (_, Some(("apiserver", address))) => Some(address.to_owned()),
+        (_, Some(_)) => None,
+        _ => Some(end.to_owned()),
+    });
+    let verb = if is_allowed {
+        "reaches"
+    } else {
+        "never reaches"
+    };
+    let port = Some(port).filter(|it| !it.starts_with("icmp"))?;
+    Some(format!("{} {verb} {} on {port}", from?, to?))
+}
+
+const SURROUNDINGS: &str = "
+{kind: Namespace, metadata: {name: shop}}
+---
+{kind: Node, metadata: {name: n1}, status: {addresses: [{type: InternalIP, address: 192.0.2.11}]}}
+---
+{kind: Node, metadata: {name: n2}, status: {addresses: [{type: InternalIP, address: 192.0.2.12}]}}
+---
+{kind: Node, metadata: {name: n3}, status: {addresses: [{type: InternalIP, address: 192.0.2.13}]}}
+---
+kind: EndpointSlice
+metadata: {name: kubernetes, namespace: default, labels: {kubernetes.io/service-name: kubernetes}}
+addressType: IPv4
+endpoints: [{addresses: [192.0.2.1]}, {addresses: [192.0.2.13]}]";
+
+fn cilium(spec: &str) -> String {
+    format!(
+        "{{kind: CiliumNetworkPolicy, metadata: {{name: p}}, spec: {{endpointSelector: {{matchLabels: {{app: web}}}}, {spec}}}}}"
+    )
+}
+
+#[test]
+fn switching_on_is_the_change_of_all_policies_and_names_their_rules() {
+    let denial = cilium(
+        "enableDefaultDeny: {egress: false}, egressDeny: [{toEntities: [none]}, {toEntities: [world]}]",
+    );
+    let (mut cluster, mut change) = (shop(&denial), Change::default());
+    change.switch_on(cluster.take_cilium_policies());
+    assert_eq!(
+        possible(&cluster, change),
+        [
+            "closes shop/web > outside tcp,udp,sctp,icmp: denied by CiliumNetworkPolicy shop/p, egressDeny[1]"
+        ]
+    );
+}
+
+#[test]
+fn groups_services_and_accounts_that_a_policy_names_open_connections() {
+    let policy = cilium("egress: [{toCIDRSet: [{cidrGroupRef: partners}]}, {toServices: [{k8sService: {serviceName: far, namespace: office}}]},
+        {toEndpoints: [{matchLabels: {io.cilium.k8s.policy.serviceaccount: reader}}], toPorts: [{ports: [{port: '80', protocol: TCP}]}]}]");
+    let cluster = cluster_with(&format!("{SHOP}\n---\n{policy}"), IPV4, Origin::ApiServer);
+    let all = "tcp,udp,sctp,icmp: allowed by CiliumNetworkPolicy shop/p";
+    for (change, line) in [
+        (
+            "{kind: CiliumCIDRGroup, metadata: {name: partners}, spec: {externalCIDRs: [198.51.100.7]}}",
+            format!("198.51.100.7/32 {all}, egress[0]"),
+        ),
+        (
+            "{kind: Service, metadata: {name: far, namespace: office}, spec: {ports: [{port: 80}]}}\n---
+{kind: EndpointSlice, metadata: {name: far, namespace: office, labels: {kubernetes.io/service-name: far}}, addressType: IPv4, endpoints: [{addresses: [203.0.113.5]}]}",
+            format!("203.0.113.5/32 {all}, egress[1]"),
+        ),
+        (
+            "{kind: CronJob, metadata: {name: backup}, spec: {jobTemplate: {spec: {template: {metadata: {labels: {app: backup}}, spec: {serviceAccountName: reader}}}}}}",
+            "shop/backup tcp:80: allowed by CiliumNetworkPolicy shop/p, egress[2]".to_owned(),
+        ),
+    ] {
+        let opened = possible(&cluster, apply(change));
+        assert!(opened.contains(&format!("opens shop/web > {line}")), "{opened:#?}");
+    }
+}
+
+#[test]
+fn a_guard_sees_rules_for_unknown_pods_for_patterns_and_for_other_types_of_icmp() {
+    let guard = Guard {
+        opening: true,
+        ..Guard::default()
+    };
+    for (rule, exit, part) in [
+        (
+            "toEndpoints: [{matchLabels: {'k8s:io.cilium.k8s.policy.serviceaccount': root}}]",
+            1,
+            "shop/(serviceAccount=root)",
+        ),
+        (
+            "toFQDNs: [{matchPattern: '*.example.com'}]",
+            1,
+            "*.example.com",
+        ),
+        (
+            "icmps: [{fields: [{type: 13}]}]",
+            3,
+            "names the ICMP type 13",
+        ),
+        (
+            "toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{}]}}]",
+            0,
+            "does not filter HTTP",
+        ),
+    ] {
+        let (cluster, change) = (
+            shop(&cilium("egress: [{}]")),
+            apply(&cilium(&format!("egress: [{{{rule}}}]"))),
+        );
+        let answer = Preview::new(&cluster, change).answer(&Record::None, guard, &[]);
+        let text = answer.text(Layout::default());
+        assert!(answer.exit as u8 == exit && text.contains(part), "{text}");
+    }
+}
