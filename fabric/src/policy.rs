@@ -4,11 +4,15 @@
 //! ```text
 //!   a packet passes if it may leave its sender and may reach its receiver
 //!     ├─ administrators' policies, by priority: the first rule that matches decides, or passes on
+//!     ├─ the rules of Cilium's policies that deny, and then those that allow
 //!     ├─ NetworkPolicies that select the pod: one rule has to match
-//!     └─ baseline policies, like the first ones; without any, the packet passes
+//!     ├─ baseline policies, like the first ones
+//!     └─ the packet passes, unless one of Cilium's policies isolates the pod
 //! ```
 //!
 //! Must not: share code with weft, so that it shares no error with it.
+
+mod cilium;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -69,8 +73,8 @@ pub fn verdicts(
     ]
 }
 
-/// Returns whether a packet passes that a Service returns to its sender. NetworkPolicies allow it
-/// if they select the pod.
+/// Returns whether a packet passes that a Service returns to its sender. NetworkPolicies and those
+/// of Cilium allow it if they select the pod.
 #[doc(hidden)]
 #[must_use]
 pub fn passes_to_itself(policies: &[Value], pod: &Subject, probe: Probe, is_ipv4: bool) -> bool {
@@ -80,6 +84,7 @@ pub fn passes_to_itself(policies: &[Value], pod: &Subject, probe: Probe, is_ipv4
             policy["spec"]["ingress"] = json!([{}]);
             policy["spec"]["egress"] = json!([{}]);
         }
+        cilium::open(&mut policy);
         policy
     };
     let policies: Vec<Value> = policies.iter().map(open).collect();
@@ -100,12 +105,14 @@ impl Packet<'_> {
         let decided = admin.filter(|action| action != "Pass");
         decided
             .map(|action| action != "Deny")
+            .or_else(|| cilium::by_rules(self, policies, direction))
             .or_else(|| self.by_namespace(policies, direction))
             .or_else(|| {
                 let baseline = self.first_rule(policies, "Baseline", direction);
-                baseline.map(|action| action != "Deny")
+                let decided = baseline.filter(|action| action != "Pass");
+                decided.map(|action| action != "Deny")
             })
-            .unwrap_or(true)
+            .unwrap_or_else(|| !cilium::isolates(self, policies, direction))
     }
 
     /// The action of the first rule of a tier that matches.

@@ -14,6 +14,7 @@ mod by_hand;
 mod by_nbctl;
 mod case;
 mod churn;
+mod cilium;
 mod clouds;
 mod cni;
 mod connection_lines;
@@ -304,7 +305,10 @@ cases! {
     large_policies::huge_sets_and_lists_of_acls_lose_no_denial.heavy("huge").more_seconds(180),
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts.heavy("random").more_seconds(180),
     policy_model::random_policies_have_the_same_effect_without_identities.heavy("random"),
-    preview::a_preview_of_random_changes_agrees_with_real_packets,
+    policy_model::random_policies_of_all_kinds_combine_as_the_model_predicts.heavy("random").more_seconds(240),
+    cilium::each_entity_matches_its_own_peers_also_through_a_node_port,
+    cilium::names_of_cilium_open_only_outside_addresses_and_unserved_rules_drop,
+    preview::a_preview_of_random_changes_agrees_with_real_packets.more_seconds(45),
     preview::the_policies_that_a_trace_prints_allow_only_its_connection,
     suggestions::suggested_policies_keep_the_recorded_connections_and_deny_all_others,
     identities::an_identity_travels_with_every_packet_and_no_pod_can_forge_it,

@@ -23,17 +23,22 @@ use weft_fabric::{
 use super::{
     lab::{self, Lab},
     policies::{PROBES, settle},
-    random_policies,
+    random_policies::{self, ACCOUNT},
 };
 
 pub(super) async fn random_policies_have_the_effect_that_a_simple_model_predicts()
 -> anyhow::Result<()> {
-    run(Senders::ByIdentity, 12).await
+    run(Senders::ByIdentity, 12, false).await
+}
+
+pub(super) async fn random_policies_of_all_kinds_combine_as_the_model_predicts()
+-> anyhow::Result<()> {
+    run(Senders::ByIdentity, 16, true).await
 }
 
 pub(super) async fn random_policies_have_the_same_effect_without_identities() -> anyhow::Result<()>
 {
-    run(Senders::ByAddress, 4).await
+    run(Senders::ByAddress, 4, false).await
 }
 
 /// How nodes recognize the senders of packets.
@@ -46,7 +51,7 @@ pub(super) enum Senders {
 /// The pods as the model knows them, by `NAMESPACE/NAME`.
 pub(super) type Subjects = BTreeMap<&'static str, Subject>;
 
-async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
+async fn run(senders: Senders, rounds: u64, has_cilium: bool) -> anyhow::Result<()> {
     let seed: u64 = std::env::var("WEFT_SEED").map_or(Ok(0), |seed| seed.parse())?;
     let mut nodes = ["n1", "n1", "n2", "n2", "n2", "n2"];
     nodes.shuffle(&mut StdRng::seed_from_u64(seed));
@@ -74,7 +79,11 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
                     break;
                 }
                 let mut random = StdRng::seed_from_u64(seed.wrapping_add(round));
-                let policies = random_policies::random(&mut random, &["shop", "office"], &networks);
+                let mut policies =
+                    random_policies::random(&mut random, &["shop", "office"], &networks);
+                if has_cilium {
+                    add_cilium(&mut policies, &mut random, &networks);
+                }
                 let mut subjects = subjects.clone();
                 if round % 2 == 1 {
                     relabel(&mut subjects, &mut random);
@@ -103,6 +112,16 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
         },
     )
     .await
+}
+
+/// Adds policies of Cilium's kinds. Keeps only one NetworkPolicy, because these decide earlier.
+pub(super) fn add_cilium(policies: &mut Vec<Value>, random: &mut StdRng, networks: &[String]) {
+    policies.retain(|it| it["kind"] != "NetworkPolicy" || it["metadata"]["name"] == "p0");
+    policies.extend(random_policies::of_cilium(
+        random,
+        &["shop", "office"],
+        networks,
+    ));
 }
 
 /// Returns a policy that selects no pod, and its group. The group shows that weft has read the file
@@ -153,7 +172,9 @@ pub(super) fn subject(name: &str) -> Subject {
     Subject {
         namespace: namespace.to_owned(),
         namespace_labels: [("team".to_owned(), team.to_owned())].into(),
-        labels: [("app".to_owned(), app.to_owned())].into(),
+        labels: [("app", app), (ACCOUNT, if app == "z" { "x" } else { "y" })]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
         addresses: Vec::new(),
         named_ports: http.into_iter().collect(),
     }
@@ -168,7 +189,9 @@ pub(super) fn objects(subjects: &Subjects, nodes: &[&str], senders: Senders) -> 
             let metadata = json!({"name": namespace, "labels": subject.namespace_labels});
             objects.push(json!({"kind": "Namespace", "metadata": metadata}));
         }
-        let mut metadata = json!({"name": name, "namespace": namespace, "labels": subject.labels});
+        let mut labels = subject.labels.clone();
+        let account = labels.remove(ACCOUNT);
+        let mut metadata = json!({"name": name, "namespace": namespace, "labels": labels});
         if senders == Senders::ByAddress {
             // A pod with a MAC of its own has no identity.
             metadata["annotations"] = json!({"weft.dev/mac": format!("02:00:00:00:01:0{number}")});
@@ -178,7 +201,7 @@ pub(super) fn objects(subjects: &Subjects, nodes: &[&str], senders: Senders) -> 
             false => json!({"name": "http", "containerPort": 80}),
         };
         let containers = json!([{"name": "main", "image": "none", "ports": [port]}]);
-        let spec = json!({"nodeName": nodes[number], "containers": containers});
+        let spec = json!({"nodeName": nodes[number], "serviceAccountName": account, "containers": containers});
         objects.push(json!({"kind": "Pod", "metadata": metadata, "spec": spec}));
     }
     objects

@@ -16,7 +16,7 @@ use super::inspect::answers;
 use super::lab::{self, Lab, weft};
 use super::policies::{PROBES, settle};
 use super::policy_model::{
-    PODS, Senders, Subjects, forget_cached_flows, objects, relabel, subject, text,
+    PODS, Senders, Subjects, add_cilium, forget_cached_flows, objects, relabel, subject, text,
 };
 use super::random_policies;
 
@@ -41,6 +41,9 @@ pub(super) async fn a_preview_of_random_changes_agrees_with_real_packets() -> Re
             // One round changes only labels.
             if round != 2 {
                 policies = random_policies::random(&mut random, &["shop", "office"], &networks);
+            }
+            if round >= 4 {
+                add_cilium(&mut policies, &mut random, &networks);
             }
             if round >= 2 {
                 (0..3).for_each(|_| relabel(&mut subjects, &mut random));
@@ -236,4 +239,4 @@ fn word(value: &Value) -> String {
 
 /// The networks of pods in a lab.
 pub(super) const NETWORKS: [&str; 2] = ["10.128.0.0/14", "fd77:6566:7400::/64"];
-const ROUNDS: u8 = 4;
+const ROUNDS: u8 = 6;

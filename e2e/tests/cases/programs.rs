@@ -127,7 +127,7 @@ impl Programs {
         let mut command = match (self.setting, role) {
             (Setting::Whole | Setting::WithHosts | Setting::Remote, _) => {
                 let mut command = weft(&["run", "--manifests", DIRECTORY, "--nodes", NODES]);
-                command.args(["--nb-listen", &listen]);
+                command.args(["--nb-listen", &listen, "--cilium-policies=enforce"]);
                 if self.setting == Setting::WithHosts {
                     command.args(["--hosts", "--external-cidr", EXTERNAL]);
                 }

@@ -3,6 +3,9 @@
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
+/// The label that stands for a pod's service account, in the model and in selectors.
+pub(super) const ACCOUNT: &str = "io.cilium.k8s.policy.serviceaccount";
+
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
@@ -89,6 +92,137 @@ pub(super) fn random(random: &mut StdRng, namespaces: &[&str], networks: &[Strin
         policies.push(json!({"kind": kind, "metadata": metadata, "spec": spec}));
     }
     policies
+}
+
+/// Like [`random`], for Cilium's two kinds. No policy has a problem.
+pub(super) fn of_cilium(
+    random: &mut StdRng,
+    namespaces: &[&str],
+    networks: &[String],
+) -> Vec<Value> {
+    let policies = (0..random.random_range(1..4)).map(|number| {
+        let mut policy = json!({"kind": "CiliumClusterwideNetworkPolicy", "metadata": {"name": format!("c{number}")}});
+        if random.random_bool(0.7) {
+            policy["kind"] = json!("CiliumNetworkPolicy");
+            policy["metadata"]["namespace"] = json!(namespaces.choose(random));
+        }
+        let specs = (0..random.random_range(1..3)).map(|_| cilium_spec(random, namespaces, networks));
+        match &Vec::from_iter(specs)[..] {
+            [spec] => policy["spec"] = spec.clone(),
+            specs => policy["specs"] = json!(specs),
+        }
+        policy
+    });
+    policies.collect()
+}
+
+fn cilium_spec(random: &mut StdRng, namespaces: &[&str], networks: &[String]) -> Value {
+    let mut spec = json!({"endpointSelector": selector(random, "app")});
+    let directions = [("ingress", "from"), ("egress", "to")];
+    for (direction, side) in &directions[one(random, &[0..1, 1..2, 0..2])] {
+        for (list, counts) in [
+            (direction.to_string(), 1..4),
+            (format!("{direction}Deny"), 0..2),
+        ] {
+            let mut rules = Vec::new();
+            for _ in 0..random.random_range(counts) {
+                let mut rule = cilium_ports(random);
+                let (kind, peers) =
+                    cilium_peers(random, namespaces, networks, list == "ingressDeny");
+                if !peers.is_null() {
+                    rule[format!("{side}{kind}")] = peers;
+                }
+                rules.push(rule);
+            }
+            if list == *direction && random.random_bool(0.3) {
+                spec["enableDefaultDeny"][direction] = json!(false);
+                // Without any ACL, the policy would not count as selecting the pod.
+                rules.push(json!({format!("{side}CIDR"): ["203.0.113.0/24", "2001:db8:f::/64"]}));
+            }
+            spec[list] = rules.into();
+        }
+    }
+    spec
+}
+
+/// Returns a kind of peers with its list, or with null for none. weft reports a rule that denies
+/// the packets of a pod's own host, so `spares_host` avoids these.
+fn cilium_peers(
+    random: &mut StdRng,
+    namespaces: &[&str],
+    networks: &[String],
+    spares_host: bool,
+) -> (&'static str, Value) {
+    let entities = [
+        "world",
+        "world-ipv6",
+        "remote-node",
+        "host",
+        "cluster",
+        "cluster",
+        "all",
+    ];
+    let key = one(
+        random,
+        &[
+            "app",
+            "k8s:app",
+            "any:app",
+            "k8s:io.cilium.k8s.namespace.labels.team",
+            ACCOUNT,
+        ],
+    );
+    let mut pods = selector(random, key);
+    let part = one(random, networks);
+    let whole = if part.contains(':') {
+        "::/0"
+    } else {
+        "0.0.0.0/0"
+    };
+    match random.random_range(usize::from(spares_host)..9) {
+        0 => ("", Value::Null),
+        1 | 2 => (
+            "Entities",
+            json!([one(random, &entities[..if spares_host { 3 } else { 7 }])]),
+        ),
+        3 => (
+            "CIDR",
+            json!([networks.choose(random), networks.choose(random)]),
+        ),
+        4 => ("CIDRSet", json!([{"cidr": whole, "except": [part]}])),
+        5 | 6 => {
+            pods["matchLabels"]["io.kubernetes.pod.namespace"] = json!(namespaces.choose(random));
+            ("Endpoints", json!([pods, selector(random, "app")]))
+        }
+        _ => ("Endpoints", json!([pods])),
+    }
+}
+
+fn cilium_ports(random: &mut StdRng) -> Value {
+    let ports = [
+        json!({"port": "80", "protocol": "TCP"}),
+        json!({"port": "HTTP"}),
+        json!({"port": "50", "endPort": 80}),
+        json!({"port": "53", "protocol": "ANY"}),
+        json!({"port": "0", "protocol": "UDP"}),
+    ];
+    let types = [
+        json!({"type": 8}),
+        json!({"type": "EchoRequest", "family": "IPv6"}),
+        json!({"type": 13}),
+    ];
+    match random.random_range(0..6) {
+        0 | 1 => json!({}),
+        2 => json!({"icmps": [{"fields": [one(random, &types), one(random, &types)]}]}),
+        3 => {
+            json!({"toPorts": [{"ports": [one(random, &ports)]}, {"ports": [one(random, &ports)]}]})
+        }
+        _ => json!({"toPorts": [{"ports": [one(random, &ports)]}]}),
+    }
+}
+
+fn one<T: Clone>(random: &mut StdRng, all: &[T]) -> T {
+    all[random.random_range(..all.len())].clone()
 }
 
 fn selector(random: &mut StdRng, key: &str) -> Value {

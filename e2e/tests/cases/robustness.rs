@@ -172,9 +172,9 @@ fn list(steps: &[usize]) -> String {
 
 /// Number of lines that are shown of the failure of a whole history.
 const FIRST_LINES: usize = 20;
-const ENCRYPTED: u64 = 91;
-const VXLAN: u64 = 30;
-const DIRECT: u64 = 139;
+const ENCRYPTED: u64 = 174;
+const VXLAN: u64 = 397;
+const DIRECT: u64 = 113;
 const SEED: &str = "WEFT_SEED";
 /// The numbers of the steps to play, with commas, or `all`.
 const STEPS: &str = "WEFT_STEPS";

@@ -3,6 +3,7 @@
 mod bgp;
 mod chart;
 mod check;
+mod cilium;
 mod closing;
 mod conformance;
 mod distributions;
@@ -128,6 +129,7 @@ const USUAL: &[Case] = cases![
     previews::a_preview_names_the_recorded_connection_that_a_policy_would_break,
     policies::a_network_policy_selects_who_reaches_a_pod,
     domain_names::a_pod_reaches_the_addresses_that_coredns_has_given_it,
+    cilium::policies_of_cilium_are_reported_previewed_and_then_enforced,
     hosts::hosts_reach_pods_and_services,
     hosts::hosts_receive_each_packet_once,
     hosts::outside_clients_reach_node_ports_host_ports_and_load_balancers,

@@ -143,7 +143,7 @@ impl Draw {
                 let policies = self.domain_policies();
                 self.change(Change::Policies(feature, Some(policies)));
             }
-            _ if Feature::POLICIES.contains(&feature) => {
+            _ if feature == Feature::Cilium || Feature::POLICIES.contains(&feature) => {
                 let policies = self.policies(feature);
                 self.change(Change::Policies(feature, Some(policies)));
             }
@@ -224,6 +224,9 @@ impl Draw {
         ];
         let networks = Vec::from_iter(networks.into_iter().flatten().map(str::to_owned));
         let (namespaces, mut all) = (self.namespaces(), Vec::new());
+        if kind == Feature::Cilium {
+            all = random_policies::of_cilium(&mut self.random, &namespaces, &networks);
+        }
         while all.is_empty() {
             all = random_policies::random(&mut self.random, &namespaces, &networks);
             all.retain(|it| it["kind"] == format!("{kind:?}"));

@@ -28,6 +28,8 @@ pub(super) enum Feature {
     InternalLocal,
     ExternalLocal,
     EgressIp,
+    /// Policies of both kinds.
+    Cilium,
 }
 
 impl Feature {
@@ -50,12 +52,13 @@ impl Feature {
         Self::LoadBalancer,
         Self::ExternalIps,
     ];
-    const OTHERS: [Self; 5] = [
+    const OTHERS: [Self; 6] = [
         Self::Tenants,
         Self::DomainNames,
         Self::InternalLocal,
         Self::ExternalLocal,
         Self::EgressIp,
+        Self::Cilium,
     ];
 
     /// Returns the features that come and go with objects.

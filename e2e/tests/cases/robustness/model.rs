@@ -16,7 +16,8 @@ use weft_fabric::policy::{Subject, passes, passes_to_itself, verdicts};
 use weft_fabric::{probe::Probe, responder::Transport};
 
 use super::addresses::{
-    self, DNS_POD, DOMAINS, NODES, OUTSIDE, ROUTED_TO, host, like, namespace_of, tenant_of,
+    self, DNS_POD, DOMAINS, JOIN_NETWORKS, NODES, OUTSIDE, POD_NETWORKS, ROUTED_TO,
+    TENANT_NETWORKS, host, like, namespace_of, tenant_of,
 };
 use super::features::Feature;
 use super::state::{Pod, Service, State};
@@ -243,10 +244,28 @@ impl<'a> Model<'a> {
 
     fn subject_at(&self, way: &Way, address: IpAddr) -> Subject {
         let pod = self.pod_at(way, address);
+        let is_in = |networks: [&str; 2]| {
+            let mut networks = networks.iter().flat_map(|it| it.parse::<ipnet::IpNet>());
+            networks.any(|it| it.contains(&address))
+        };
+        // An outside client that has the address of a host is still the world.
+        let entity = match is_in(POD_NETWORKS) || is_in(TENANT_NETWORKS) {
+            true => Some("reserved:unknown"),
+            false => {
+                (is_in(JOIN_NETWORKS) && way.from != OUTSIDE).then_some("reserved:remote-node")
+            }
+        };
+        let other = || Subject {
+            labels: entity
+                .iter()
+                .map(|it| (it.to_string(), String::new()))
+                .collect(),
+            ..Subject::default()
+        };
         Subject {
             // A network in a policy may contain only one of the addresses of a tenant's pod.
             addresses: vec![address],
-            ..pod.map_or_else(Subject::default, |(name, pod)| self.subject(name, pod))
+            ..pod.map_or_else(other, |(name, pod)| self.subject(name, pod))
         }
     }
 
