@@ -94,6 +94,7 @@ pub mod internal {
     pub use crate::policy::domain_name::address::{AddressFlow, is_address_flow};
     pub use crate::policy::domain_name::answer::DnsAnswer;
     pub use crate::policy::domain_name::held::HeldPacket;
+    pub use crate::policy::domain_name::query::{Decision, QueryRules};
     pub use crate::policy::domain_name::rule::{Clause, DomainRules, SendingPort};
     pub use crate::policy::domain_name::transport::{DnsCopy, DnsStreams};
     pub use crate::policy::mirror::model::Tunnels as MirrorTunnels;

@@ -1,9 +1,14 @@
 //! DNS answers: any message gives bounded names and addresses, in one piece or in TCP segments.
 //! DNS queries: a reply is a valid packet within the size limit, with the record's addresses.
 
-use weft_compiler::internal::{DnsAnswer, DnsRecord, DnsStreams, dns_reply};
+use openflow_rs::{Field, Match};
+use weft_compiler::internal::{
+    Decision, DnsAnswer, DnsRecord, DnsStreams, QueryRules, SendingPort, dns_reply,
+};
 use weft_compiler::interpret::frame::Frame;
+use weft_compiler::pipeline::{DatapathKey, PortKey};
 use weft_expr::Symbol;
+use weft_schema::internal::domain_name::Pattern;
 
 /// Reads the bytes as one message, as a TCP stream, and as one frame.
 pub fn check(data: &[u8]) {
@@ -27,6 +32,7 @@ pub fn check(data: &[u8]) {
         assert_eq!(streamed(&[&length, data].concat()), Vec::from_iter(answer));
     }
     streamed(data);
+    filter(data);
     DnsStreams::default().answers(data);
     replies(data);
 }
@@ -55,6 +61,36 @@ fn replies(data: &[u8]) -> usize {
         }
     }
     count
+}
+
+/// Reads the bytes as a frame and as a query of a port that may ask for one pattern.
+fn filter(data: &[u8]) {
+    let mut frame = Frame::default();
+    frame.fields.set(Symbol::EthType, 0x800u16);
+    frame.fields.set(Symbol::IpProto, 17u8);
+    frame.payload = data.iter().copied().take(1400).collect();
+    let keys = DatapathKey::new(1).zip(PortKey::port(1));
+    let (datapath, port) = keys.expect("they are valid");
+    let pattern = Pattern::of_cilium("a*.*").expect("it is valid");
+    let rules = QueryRules {
+        port: SendingPort::new(datapath, port),
+        tickets: [(pattern, [1].into())].into(),
+    };
+    let first = Match::new().exact(Field::Reg(13), 1u8);
+    for query in [data, &frame.build()] {
+        // A query that returns with its only ticket is refused.
+        let decision = match rules.decide(query, &first) {
+            Some(Decision::Resume(metadata)) => rules.decide(query, &metadata),
+            other => other,
+        };
+        match decision {
+            Some(Decision::Refuse(_, reply)) => {
+                let message = Frame::parse(&reply).expect("a valid frame").payload;
+                assert!(message.len() <= 512 && message[3] & 15 == 5);
+            }
+            other => assert_eq!(other, None),
+        }
+    }
 }
 
 /// Returns the answers in a stream. Its last byte chooses the length of its segments.

@@ -14,7 +14,7 @@ use weft_northd::internal::{Resource, SECONDARY_NETWORKS, written_source_ranges}
 
 use crate::addresses::networks_of;
 use crate::change::{Edits, has_node_ports, is_staged};
-use crate::cilium::other_icmp_type;
+use crate::cilium::{changed_rules, limits_queries, named_object, other_icmp_type};
 use crate::cluster::{Cluster, Origin};
 use crate::services::{Front, Way};
 
@@ -70,6 +70,7 @@ impl Doubts {
         }
         for (id, new) in &edits.objects {
             doubts.add_service(cluster, id, new.as_ref(), fronts);
+            doubts.add_cilium(cluster, id, new.as_ref());
         }
         doubts
     }
@@ -82,6 +83,29 @@ impl Doubts {
             &self.of_closing
         };
         self.of_all.iter().chain(own)
+    }
+
+    /// Adds the changed rules of one of Cilium's policies that no trace stands for.
+    fn add_cilium(&mut self, cluster: &Cluster, id: &ObjectRef, new: Option<&Resource>) {
+        let versions = [cluster.objects.get(id), new];
+        let changed = changed_rules(versions.map(|it| it.filter(|it| !is_staged(it))));
+        let mut add = |subject: &str| {
+            (self.of_all).push(format!(
+                "{id} changes a rule with {subject}, which weft does not compare."
+            ));
+        };
+        if let Some(kind) = changed.iter().find_map(|it| other_icmp_type(it)) {
+            add(&format!("the ICMP type {kind}"));
+        }
+        if changed.iter().any(|it| limits_queries(it)) {
+            add("names of DNS queries");
+        }
+        let named = changed.iter().find_map(|it| named_object(it));
+        if let Some(name) = named.filter(|_| cluster.origin == Origin::Manifests) {
+            (self.of_opening).push(format!(
+                "{id} changes a rule with {name}. Only a cluster shows all its peers."
+            ));
+        }
     }
 
     /// Adds the changes at a Service's external addresses that no trace reaches.
@@ -118,7 +142,7 @@ impl Doubts {
         }
     }
 
-    /// Adds the networks and the types of ICMP of changed rules that no trace stands for.
+    /// Adds the networks of changed rules that no end stands for.
     pub(crate) fn add_networks(&mut self, cluster: &Cluster, edits: &Edits) {
         for (id, new) in &edits.objects {
             let versions = [cluster.objects.get(id), new.as_ref()];
@@ -126,10 +150,6 @@ impl Doubts {
             if matches!(versions, [Some(old), Some(new)] if has_same_rules(old, new)) {
                 continue;
             }
-            let kind = versions.into_iter().flatten().find_map(other_icmp_type);
-            self.of_all.extend(kind.map(|it| {
-                format!("{id} names the ICMP type {it}, and weft compares only echo requests.")
-            }));
             let mut networks = versions.into_iter().flatten().flat_map(networks_of);
             self.of_opening.extend(networks.find_map(|it| {
                 (cluster.lacking_family(id, it)).or_else(|| cluster.lacking_addresses(id, it))

@@ -54,7 +54,7 @@ impl<'a> Names<'a> {
                 Kind::Pods(class, _) => classes.push(*class),
                 Kind::Node(name, _) => nodes.push(format!("node/{name}")),
                 Kind::Outside(range) => ranges.push(*range),
-                Kind::Domain(name) => names.push(name.to_string()),
+                Kind::Domain(name) => names.push(name.written().to_owned()),
                 Kind::Twin | Kind::Resolved => {}
             }
         }

@@ -22,6 +22,7 @@ use crate::edge::holder::model::HeldAddress;
 use crate::guest::advertisement::model::Advertisement;
 use crate::guest::dns::model::DnsRecord;
 use crate::pipeline::{DatapathKey, PortKey};
+use crate::policy::domain_name::query::QueryRules;
 use crate::policy::domain_name::rule::DomainRules;
 use crate::punts::host_probe::HostProbe;
 use crate::service::health_check::HealthCheck;
@@ -53,6 +54,8 @@ pub enum Directive {
     Dns(DatapathKey, DnsRecord),
     /// Allow the addresses that a port resolves its domain names to.
     Domains(DomainRules),
+    /// Pass only those paused DNS queries of a port that ask for these names.
+    Queries(QueryRules),
     /// Install a meter of QoS. It reaches the session among the other meters.
     Meter(Meter),
 }
@@ -89,6 +92,7 @@ impl Directive {
             }
             Directive::Dns(switch, record) => format!("dns {} {}", switch.get(), record.name),
             Directive::Domains(it) => format!("domains {:?}", it.port.numbers()),
+            Directive::Queries(it) => format!("queries {:?}", it.port.numbers()),
             Directive::Meter(it) => format!("meter {}", it.id),
         };
         DirectiveKey::Subject(subject.into())

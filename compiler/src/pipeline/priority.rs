@@ -176,6 +176,7 @@ priorities! {
         HAIRPIN_DENIED      220 "takes a denied packet of a port to itself back to ingress";
         HAIRPIN_ALLOWED     210 "takes an allowed one to the ACLs of the other direction";
         REVERSED            200 "restores the fields of a reversed reply";
+        FILTER              130 "pauses a DNS query that a rule with names has not allowed yet";
         STORE_DENIED        121 "like BLOCK, and stores the generation; up to 2 more by protocol";
         BLOCK               120 "marks an established connection as denied";
         HOLD                119 "holds a denied first packet of a port with domain names";

@@ -65,6 +65,8 @@ pub const NATTED: u32 = 1 << 1;
 /// Bit of `ct_mark`: an ACL has denied the connection after it began. It is OVN's
 /// `ct_mark.blocked`.
 pub const BLOCKED: u32 = 1;
+/// Register of a DNS query's [ticket](weft_schema::internal::cilium::ticket).
+pub(crate) const TICKET: u8 = 9;
 /// Register of [`access::STEP`].
 pub const STEP: u8 = 8;
 /// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost), and of the higher 16 bits of
@@ -110,6 +112,8 @@ pub(crate) mod mode {
     pub(crate) const REVERSED: u32 = 1 << 10;
     /// The reversed reply is at the client's port, and not at the server's.
     pub(crate) const AT_CLIENT: u32 = 1 << 11;
+    /// A rule may allow the packet, depending on its DNS name. [`set`] does not change this bit.
+    pub(crate) const FILTERED: u32 = 1 << 19;
     /// The controller may hold the packet if ACLs deny it. [`set`] does not change this bit.
     pub(crate) const MAY_WAIT: u32 = 1 << 20;
     /// The packet is a DNS answer of which the controller has a copy. Nor does [`set`] change this.
@@ -457,6 +461,7 @@ uses! {
     "reg0[7]"      "switch, ls_in_hairpin and stages with ACLs"   "the packet's connection leads from its port to the same port";
     "reg0[8..9]"   "switch, stages with ACLs"                     "the generation of the connection has been compared, and is the current one";
     "reg0[10..11]" "switch, stages with ACLs"                     "the packet is a reply with the fields of the client's packets, and is at the client's port";
+    "reg0[19]"     "switch, ls_in_acl_after_lb to ls_in_stateful" "a rule may allow the packet, depending on the name in its DNS query";
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
     "reg0[22..25]" "switch, stages with ACLs"                     "one bit for the class of the peer: a pod, the own host, another node, the world";
@@ -471,6 +476,7 @@ uses! {
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";
     "reg8"         "switch, stages with ACLs"                     "the step. 0: check the connection; 1 to 4: evaluate tier 0 to 3; 5: evaluate `allow-stateless` ACLs; 6 to 9: evaluate the tiers of `to-lport` ACLs at the sender; 10: find the class of the peer; 11: a baseline policy has passed the packet on; 15: the packet is denied";
     "reg9"         "switch, ls_in_pre_acl to ls_in_policed"       "label of the ACL that has allowed the packet before load balancing";
+    "reg9"         "switch, ls_in_acl_after_lb"                   "a rule that allows the name in a DNS query, from the controller";
     "reg9[0]"      "switch, ls_in_check_port_sec"                 "the packet's length has been checked";
     "reg9[1]"      "switch, ls_in_check_port_sec"                 "the packet is longer than tunnels carry";
     "reg0"         "router"                                       "next hop, IPv4";

@@ -16,6 +16,7 @@
 //! | `answer.rs` | finds the names and addresses in a message |
 //! | `address.rs` | the flow that lets a port reach one address |
 //! | `held.rs` | a paused packet, and the messages that resume it |
+//! | `query.rs` | passes or refuses a query, for a port that may ask only for some names |
 //!
 //! Invariant: no input causes a panic.
 #![cfg_attr(
@@ -31,6 +32,7 @@
 pub(crate) mod address;
 pub(crate) mod answer;
 pub(crate) mod held;
+pub(crate) mod query;
 pub(crate) mod rule;
 pub(crate) mod transport;
 

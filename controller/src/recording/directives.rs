@@ -3,6 +3,7 @@
 //!
 //! Must not: rename a variant, or change its fields. Stored recordings must still replay.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,8 @@ use weft_compiler::announcement::Announcement;
 use weft_compiler::health_check::HealthCheck;
 use weft_compiler::host_probe::HostProbe;
 use weft_compiler::internal::{
-    Advertisement, Clause, Directive, DnsRecord, DomainRules, HeldAddress, SendingPort, Takeover,
+    Advertisement, Clause, Directive, DnsRecord, DomainRules, HeldAddress, QueryRules, SendingPort,
+    Takeover,
 };
 use weft_compiler::pipeline::{DatapathKey, PortKey};
 use weft_expr::Mac;
@@ -28,6 +30,7 @@ pub(super) enum Form {
     Advertise(u32, u16, Vec<Vec<u8>>),
     Dns(u32, String, String, bool),
     Domains((u32, u16), Vec<(String, u16, u32, u8)>),
+    Queries((u32, u16), Vec<(String, BTreeSet<u32>)>),
 }
 
 impl Form {
@@ -60,6 +63,10 @@ impl Form {
                 let rule =
                     |(name, it): (Pattern, Clause)| (name.to_string(), it.priority, it.id, it.n);
                 Form::Domains(it.port.numbers(), it.rules.into_iter().map(rule).collect())
+            }
+            Directive::Queries(it) => {
+                let names = it.tickets.into_iter().map(|it| (it.0.to_string(), it.1));
+                Form::Queries(it.port.numbers(), names.collect())
             }
             Directive::Meter(_) => return None,
         })
@@ -106,6 +113,14 @@ impl Form {
                 let rules = rules.collect::<Option<_>>()?;
                 Directive::Domains(DomainRules { port, rules })
             }
+            Form::Queries((switch, port), names) => {
+                let port = SendingPort::new(DatapathKey::new(switch)?, PortKey::port(port)?);
+                let names = names
+                    .into_iter()
+                    .map(|it| Some((Pattern::stored(&it.0)?, it.1)));
+                let tickets = names.collect::<Option<_>>()?;
+                Directive::Queries(QueryRules { port, tickets })
+            }
         })
     }
 }
@@ -122,6 +137,7 @@ mod tests {
             r#"{"translate":[33100,"192.0.2.7"]}"#,
             r#"{"dns":[7,"vm1","10.0.0.1 fd00::1",true]}"#,
             r#"{"domains":[[7,3],[["*.example.com",60000,100,3]]]}"#,
+            r#"{"queries":[[7,3],[["pattern:*.example.com",[5,6]]]]}"#,
         ] {
             let read: Form = serde_json::from_str(text).expect("it is valid");
             let written = Form::of(&read.directive().expect("a directive"));

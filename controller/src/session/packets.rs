@@ -26,6 +26,7 @@ mod bfd;
 mod dhcp;
 mod dns;
 mod domain_names;
+mod filtered_queries;
 mod health_checks;
 mod host_probes;
 mod neighbours;
@@ -90,6 +91,7 @@ pub(super) struct Packets {
     announcements: announcements::Announcements,
     pub(super) standby: standby::Standby,
     pub(super) domain_names: domain_names::DomainNames,
+    filtered_queries: filtered_queries::FilteredQueries,
     /// The allowance of [`Limit::Shared`].
     shared: Allowance,
     /// The allowance of [`Limit::Logs`].
@@ -119,6 +121,7 @@ impl Packets {
             announcements: announcements::Announcements::default(),
             standby: standby::Standby::default(),
             domain_names: domain_names::DomainNames::default(),
+            filtered_queries: filtered_queries::FilteredQueries::default(),
             shared: Allowance::new(Limit::SHARED_RATE, SECOND),
             logs: Allowance::new(0, SECOND),
             ports: Allowance::new(Limit::PORTS_RATE, SECOND),
@@ -141,6 +144,7 @@ impl Packets {
             Kind::Bfd => &mut self.bfd,
             Kind::Dhcp => &mut self.dhcp,
             Kind::DnsQuery => &mut self.dns,
+            Kind::FilteredQuery => &mut self.filtered_queries,
             Kind::RouterSolicitation => &mut self.advertisements,
             // `taps.rs` takes them before the session, so that no recording contains a capture.
             Kind::Tap => return None,
@@ -158,6 +162,7 @@ impl Packets {
             &mut self.advertisements,
             &mut self.dns,
             &mut self.domain_names,
+            &mut self.filtered_queries,
         ];
         all.into_iter()
     }

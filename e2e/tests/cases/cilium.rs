@@ -7,14 +7,18 @@ use std::net::{IpAddr, SocketAddr};
 use anyhow::{Result, ensure};
 use futures::future::join_all;
 use serde_json::{Value, json};
+use tokio::{net::UdpSocket, time::timeout};
 use weft_cni::netns::Netns;
-use weft_e2e::internal::{DNS_MANIFESTS, Dnsmasq};
+use weft_e2e::internal::{
+    DNS_ADDRESSES, DNS_MANIFESTS, Dnsmasq, dns_query, resolve, resolve_over_tcp,
+};
+use weft_fabric::patience::scaled;
 use weft_fabric::probe::Family;
 
 use super::domain_names::{must_resolve, record};
 use super::host::{Hosts, outside_of, underlay};
 use super::inspect::{answers, eventually};
-use super::lab::{self, address};
+use super::lab::{self, PATIENCE, address};
 use super::policy_model::text;
 use super::preview::install;
 use super::programs::Setting;
@@ -164,6 +168,76 @@ pub(super) async fn names_of_cilium_open_only_outside_addresses_and_unserved_rul
     .await
 }
 
+pub(super) async fn dns_rules_add_up_and_each_query_of_a_connection_is_filtered() -> Result<()> {
+    let pods = [
+        ("shop/a", "n1"),
+        ("shop/b", "n1"),
+        ("kube-system/dns", "n2"),
+    ];
+    let manifests = format!("{}\n---\n{DNS_MANIFESTS}", text(&cluster(&pods)));
+    lab::run(2, &manifests, async |lab| {
+        let [a, b, dns] = lab.pods(pods.map(|it| it.0)).await?;
+        let open = ["a.example.com", "www.example.org", "shared.example"];
+        let closed = ["a.b.example.com", "example.com", "elsewhere.example"];
+        let records = open.iter().chain(&closed).map(|it| record(it, Family::ALL.map(|it| outside_of(it).0)));
+        let _server = Dnsmasq::start(&dns, &Vec::from_iter(records))?;
+        let spec = |server: &str, names: Value| {
+            let peer = json!({"matchLabels": {"app": server, "io.kubernetes.pod.namespace": "kube-system"}});
+            let ports = json!([{"ports": [{"port": "5353"}], "rules": {"dns": names}}]);
+            json!({"endpointSelector": {"matchLabels": {"app": "a"}}, "ingress": [{}], "egress": [{"toEndpoints": [peer], "toPorts": ports}]})
+        };
+        let mut specs = vec![
+            spec("dns", json!([{"matchPattern": "*.example.com"}])),
+            spec("dns", json!([{"matchName": "WWW.example.org."}, {"matchName": "shared.example"}])),
+        ];
+        // These rules are for another server. One of them has a lower ticket than the right one.
+        specs.extend((0..4).map(|it| {
+            spec("other", json!([{"matchPattern": "*.example"}, {"matchName": format!("n{it}.test")}]))
+        }));
+        // Only isolation denies the other names.
+        let mut watching = spec("dns", json!([{"matchName": open[0]}]));
+        watching["endpointSelector"]["matchLabels"]["app"] = json!("b");
+        watching["enableDefaultDeny"] = json!({"egress": false});
+        specs.push(watching);
+        install(lab, &format!("{manifests}\n---\n{}", policy(specs)), 0).await?;
+        for (service, family) in DNS_ADDRESSES.into_iter().zip(Family::ALL) {
+            eventually(async || must_resolve(&b, closed[0], family).await).await?;
+            for server in [service, (address(&dns, family)?, 5353).into()] {
+                let any = if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+                let socket = a.netns().run(|| std::net::UdpSocket::bind(any))??;
+                socket.set_nonblocking(true)?;
+                let socket = UdpSocket::from_std(socket)?;
+                socket.connect(server).await?;
+                for (closed, open) in closed.into_iter().zip(open) {
+                    for (name, expected) in [(closed, REFUSED), (open, 0)] {
+                        let code = code_for(&socket, &dns_query(name, family)).await?;
+                        ensure!(code == expected, "{server} answers {name} with {code}");
+                    }
+                }
+            }
+        }
+        let (server, query) = (DNS_ADDRESSES[0], dns_query(open[0], Family::Ipv4));
+        answers(&format!("trace shop/a {} --probe udp:53", server.ip()), 0, &["egress[0]:dns"]).await?;
+        answers(&format!("trace shop/a {server}"), 1, &["isolates the sender"]).await?;
+        // Without a controller, no query passes. The next one needs no change of flows.
+        lab.kill_weft()?;
+        let results = tokio::join!(resolve(&a, server, &query), resolve_over_tcp(&a, server, &query));
+        ensure!(results.0.is_err() && results.1.is_err(), "{results:?}");
+        lab.restart_weft()?;
+        eventually(async || must_resolve(&a, open[0], Family::Ipv4).await).await
+    })
+    .await
+}
+
+/// Sends a query once, and returns the response code.
+async fn code_for(socket: &UdpSocket, query: &[u8]) -> Result<u8> {
+    let mut answer = [0; 512];
+    socket.send(query).await?;
+    timeout(scaled(PATIENCE), socket.recv(&mut answer)).await??;
+    ensure!(answer[12..query.len()] == query[12..], "another question");
+    Ok(answer[3] & 15)
+}
+
 /// Returns two nodes, and pods with their nodes. Each pod has its name as the label `app`.
 fn cluster(pods: &[(&str, &str)]) -> Vec<Value> {
     let nodes = [1, 2].map(|number| {
@@ -210,6 +284,8 @@ const PEERS: [&str; 6] = [
     "world",
     "networks",
 ];
+/// The response code of DNS.
+const REFUSED: u8 = 5;
 const PORT: u16 = 8080;
 /// The node port that leads to [`PORT`].
 const NODE_PORT: u16 = 30_080;

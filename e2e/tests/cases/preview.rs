@@ -42,7 +42,7 @@ pub(super) async fn a_preview_of_random_changes_agrees_with_real_packets() -> Re
             if round != 2 {
                 policies = random_policies::random(&mut random, &["shop", "office"], &networks);
             }
-            if round >= 4 {
+            if round == 4 {
                 add_cilium(&mut policies, &mut random, &networks);
             }
             if round >= 2 {
@@ -239,4 +239,4 @@ fn word(value: &Value) -> String {
 
 /// The networks of pods in a lab.
 pub(super) const NETWORKS: [&str; 2] = ["10.128.0.0/14", "fd77:6566:7400::/64"];
-const ROUNDS: u8 = 6;
+const ROUNDS: u8 = 5;

@@ -172,9 +172,9 @@ fn list(steps: &[usize]) -> String {
 
 /// Number of lines that are shown of the failure of a whole history.
 const FIRST_LINES: usize = 20;
-const ENCRYPTED: u64 = 174;
-const VXLAN: u64 = 397;
-const DIRECT: u64 = 113;
+const ENCRYPTED: u64 = 314;
+const VXLAN: u64 = 337;
+const DIRECT: u64 = 284;
 const SEED: &str = "WEFT_SEED";
 /// The numbers of the steps to play, with commas, or `all`.
 const STEPS: &str = "WEFT_STEPS";

@@ -18,7 +18,7 @@ pub(super) fn qualify(
 ) {
     let mut opening = resolved.filter_map(|(name, paths)| {
         Some((
-            name.to_string(),
+            name.written().to_owned(),
             paths.into_iter().find(|it| it.is_delivered)?,
         ))
     });

@@ -6,6 +6,7 @@ use weft_inspect::internal::connections::Transport;
 use weft_inspect::internal::{Opening, trace_all};
 use weft_northd::internal::{CiliumFinding, Row, Trial};
 use weft_schema::internal::domain_name::{self, Pattern};
+use weft_schema::internal::held::Acl;
 use weft_schema::{keys, service::host_port};
 
 use super::assertions::checked;
@@ -32,7 +33,7 @@ const DIFFERENCES: [(&str, &str); 9] = [
 fn traces_and_statements_have_the_verdicts_of_ciliums_engine() {
     let file = include_str!("cilium-verdicts.txt");
     let (common, cases) = file.split_once("\n===").unwrap();
-    let (mut count, mut wrong) = (0, Vec::new());
+    let mut count = 0;
     for case in cases.split("\n===") {
         let (title, rest) = case.split_once('\n').unwrap();
         let objects = rest.lines().filter(|it| !it.starts_with(['?', '!']));
@@ -47,6 +48,7 @@ fn traces_and_statements_have_the_verdicts_of_ciliums_engine() {
             .iter()
             .find(|it| format!("==={title}\n").contains(it.0));
         let mut own = own.map(|it| it.1.split(' '));
+        let (mut openings, mut verdicts, mut statements) = (Vec::new(), Vec::new(), Vec::new());
         for line in rest.lines().filter(|it| it.starts_with('?')) {
             let [_, from, to, port, theirs, ..] = Vec::from_iter(line.split(' '))[..] else {
                 panic!("{line}");
@@ -54,18 +56,19 @@ fn traces_and_statements_have_the_verdicts_of_ciliums_engine() {
             let expected = own.as_mut().map_or(theirs, |it| it.next().unwrap());
             count += 1;
             // Traces send no other ICMP than echo requests. A test of northd has these types.
-            if ["icmp:0", "icmp:13"].contains(&port) {
-                continue;
-            }
-            let traced = traced(&rows, [from, to], port);
-            let stated = statement([from, to], port, expected == "allow");
-            let stated = stated.map(|it| checked(&cluster, Change::default(), &it));
-            if traced != expected || stated.as_ref().is_some_and(|it| it.0 != 0) {
-                wrong.push(format!("{title}: {line}: {traced}, {stated:?}"));
+            if !["icmp:0", "icmp:13"].contains(&port) {
+                openings.push(opening(&rows, [from, to], port));
+                verdicts.push(expected);
+                statements.extend(statement([from, to], port, expected == "allow"));
             }
         }
+        assert_eq!(traced(&rows, &openings), verdicts, "{title}");
+        if !statements.is_empty() {
+            let (exit, last) = checked(&cluster, Change::default(), &statements.join("\n"));
+            assert_eq!(exit, 0, "{title}: {last}");
+        }
     }
-    assert_eq!((count, wrong), (150, Vec::new()));
+    assert_eq!(count, 150);
 }
 
 /// Returns a cluster with all pods on n1.
@@ -101,8 +104,15 @@ fn node(end: &str) -> Option<(&'static str, &'static str)> {
     }
 }
 
-/// Returns the verdict of a trace, in the words of the file.
-fn traced(rows: &[Row], [from, to]: [&str; 2], port: &str) -> &'static str {
+fn acls(rows: &[Row]) -> impl Iterator<Item = &Acl> {
+    rows.iter().filter_map(|row| match row {
+        Row::Acl(acl) => Some(&**acl),
+        _ => None,
+    })
+}
+
+/// Returns the packet of a line of the file.
+fn opening(rows: &[Row], [from, to]: [&str; 2], port: &str) -> Opening {
     let pod = |end: &str| end.split_once('/').map(|it| keys::pod_port(it.0, it.1));
     let (protocol, number) = port.split_once(':').unwrap();
     let of_pod = rows.iter().find_map(|row| match row {
@@ -116,14 +126,9 @@ fn traced(rows: &[Row], [from, to]: [&str; 2], port: &str) -> &'static str {
     let (name, address) = to
         .split_once('@')
         .unwrap_or(("", node(to).map_or(to, |it| it.1)));
-    let acls = rows.iter().filter_map(|row| match row {
-        Row::Acl(acl) => Some(acl),
-        _ => None,
-    });
-    let patterns = acls
-        .clone()
-        .filter_map(|it| Pattern::stored(it.external_ids.get(domain_name::NAME)?));
-    let opening = Opening {
+    let patterns =
+        acls(rows).filter_map(|it| Pattern::stored(it.external_ids.get(domain_name::NAME)?));
+    Opening {
         from: pod(from).unwrap_or(host_port(node(from).map_or("n1", |it| it.0))),
         client: from.parse().ok(),
         to: pod(to),
@@ -136,23 +141,31 @@ fn traced(rows: &[Row], [from, to]: [&str; 2], port: &str) -> &'static str {
         },
         port: number.parse().unwrap(),
         resolved: patterns.filter(|it| it.matches(name)).collect(),
-    };
-    let updates = rows.iter().map(|it| it.clone().into_update(true));
-    let fate = trace_all(updates.collect(), &[opening]).remove(0);
-    let mut denials = acls.filter(|it| fate.acls.contains(&it.uuid) && it.action == "drop");
-    match (fate.is_delivered, denials.next()) {
-        (true, None) => "allow",
-        (false, Some(acl)) if acl.direction == "from-lport" => "deny-egress",
-        (false, Some(_)) => "deny-ingress",
-        _ => "lost",
     }
 }
 
+/// Returns the verdicts of traces, in the words of the file.
+fn traced(rows: &[Row], openings: &[Opening]) -> Vec<&'static str> {
+    let updates = rows.iter().map(|it| it.clone().into_update(true));
+    let verdicts = trace_all(updates.collect(), openings)
+        .into_iter()
+        .map(|fate| {
+            let denial = acls(rows).find(|it| fate.acls.contains(&it.uuid) && it.action == "drop");
+            match (fate.is_delivered, denial) {
+                (true, None) => "allow",
+                (false, Some(acl)) if acl.direction == "from-lport" => "deny-egress",
+                (false, Some(_)) => "deny-ingress",
+                _ => "lost",
+            }
+        });
+    verdicts.collect()
+}
+
 /// Returns a verdict as a statement. `None` if statements cannot distinguish it: they cover both
-/// families, and a name has no address.
+/// families, a name has no address, and a pod has no own host.
 fn statement(ends: [&str; 2], port: &str, is_allowed: bool) -> Option<String> {
     let [from, to] = ends.map(|end| match (node(end), end.split_once('@')) {
-        (Some((name, _)), _) => Some(format!("node/{name}")),
+        (Some((name, _)), _) => (end != "host").then(|| format!("node/{name}")),
         (_, Some(("apiserver", address))) => Some(address.to_owned()),
         (_, Some(_)) => None,
         _ => Some(end.to_owned()),
@@ -247,8 +260,9 @@ fn a_guard_sees_rules_for_unknown_pods_for_patterns_and_for_other_types_of_icmp(
         (
             "icmps: [{fields: [{type: 13}]}]",
             3,
-            "names the ICMP type 13",
+            "with the ICMP type 13",
         ),
+        ("toEntities: [kube-apiserver]", 3, "Only a cluster shows"),
         (
             "toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{}]}}]",
             0,

@@ -10,6 +10,8 @@
 //! Switches find the class from the two options. Without it, each rule about the world would have
 //! to exclude the address of every node.
 
+use uuid::Uuid;
+
 use super::AclRow;
 use crate::{keys, tier};
 
@@ -51,8 +53,20 @@ pub fn isolates(acl: &AclRow) -> bool {
         && acl.external_ids.contains_key(keys::POLICY)
 }
 
+/// Returns the number that stands for a value of [`QUERIES`]. It is never 0.
+#[must_use]
+pub fn ticket(patterns: &str) -> u32 {
+    let hash = Uuid::new_v5(&Uuid::NAMESPACE_DNS, patterns.as_bytes());
+    hash.as_fields().0 | 1 << 31
+}
+
 /// Key of `ACL.external_ids`: see [`rule_of`].
 pub const RULE: &str = "weft-rule";
+/// Key of `ACL.external_ids`: the [patterns](super::domain_name::Pattern) of a rule that filters
+/// DNS queries, separated by spaces. One ACL of the rule allows if the controller has put the
+/// rule's [`ticket`] into `reg9`. Another one marks the queries. Its action is `drop`, so a reader
+/// that does not know the key fails closed.
+pub const QUERIES: &str = "weft-dns-queries";
 /// Key of `Logical_Router_Port.options` on the hosts' switch: the networks of [`Class::Pod`],
 /// separated by spaces.
 pub const POD_NETWORKS: &str = "weft-pod-networks";

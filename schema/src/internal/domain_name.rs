@@ -65,6 +65,12 @@ impl Pattern {
             .map_or_else(|| Pattern::parse(text), Pattern::of_cilium)
     }
 
+    /// Returns it as its policy has it.
+    #[must_use]
+    pub fn written(&self) -> &str {
+        self.0.strip_prefix(GLOB).unwrap_or(&self.0)
+    }
+
     /// Returns whether it is a glob, which [`Pattern::matching`] does not find.
     #[must_use]
     pub fn is_glob(&self) -> bool {

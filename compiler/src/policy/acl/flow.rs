@@ -38,6 +38,7 @@ mod domain;
 mod hairpin;
 mod peer;
 mod port;
+mod query;
 mod reply;
 mod rule;
 mod sample;

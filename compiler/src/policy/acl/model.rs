@@ -58,6 +58,8 @@ pub(crate) struct Acl {
     pub(crate) terms: Vec<Term>,
     /// The domain name that it allows. The last clause of each term is then that of the name.
     pub(crate) domain: Option<Box<Domain>>,
+    /// The DNS queries that it is limited to.
+    pub(crate) queries: Option<Box<Queries>>,
     /// Its flows go to the nodes that have a port of these groups, or of `switches`.
     pub(crate) groups: Vec<Uuid>,
     pub(crate) switches: Vec<Uuid>,
@@ -103,6 +105,13 @@ pub(crate) struct Domain {
     pub(crate) pattern: Pattern,
     /// The virtual addresses whose DNS answers count.
     pub(crate) servers: Vec<IpAddr>,
+}
+
+/// The names that an ACL allows in [DNS queries](crate::policy::domain_name::query).
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Queries {
+    pub(crate) patterns: Vec<Pattern>,
+    pub(crate) ticket: u32,
 }
 
 /// The way in which flows recognize the members of a set.

@@ -26,6 +26,7 @@
 mod domain;
 mod groups;
 mod peers;
+mod query;
 mod sample;
 mod terms;
 mod verdict;
@@ -94,7 +95,13 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         .as_ref()
         .ok()
         .and_then(|it| domain::split(&row, side, it));
+    let filter = (parsed.as_ref().ok()).and_then(|it| query::split(&row, side, it));
     let branches = parsed.and_then(|matches| {
+        if let Some((_, [traced, checked])) = &filter {
+            let mut branches = branches(reader, &owners, side, checked)?;
+            (branches.iter_mut()).for_each(|it| it.matches = traced.clone());
+            return Ok(branches);
+        }
         let Some((domain, rest)) = &named else {
             return branches(reader, &owners, side, &matches);
         };
@@ -136,6 +143,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         logical_forms: Vec::new(),
         terms: Vec::new(),
         domain: named.map(|(domain, _)| Box::new(domain)),
+        queries: filter.map(|(queries, _)| Box::new(queries)),
         groups: Vec::new(),
         switches: Vec::new(),
     };

@@ -84,6 +84,9 @@ kinds! {
     Bfd = 25, Some(RELAYED_BFD), Own;
     /// The packet continues a connection that no flow counts yet for `weft connections`.
     Ongoing = 26, Some(ONGOING), Own;
+    /// The packet is a DNS query of a port that may ask only for some names, and the switch has
+    /// paused it. It uses the same meter as other queries.
+    FilteredQuery = 27, None, Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -166,7 +169,7 @@ pub(crate) const REQUESTS: PortMeters = PortMeters {
 pub(crate) const DNS_QUERIES: PortMeters = PortMeters {
     base: 0x4_0000,
     rate: DNS_ANSWERS.rate,
-    meaning: "DNS queries of one port, on a switch with [records](../reference/switches.md#dns-records)",
+    meaning: "DNS queries of one port, on a switch with [records](../reference/switches.md#dns-records) or with [filtered names](../reference/cilium.md#dns-rules)",
 };
 pub(crate) const PORT_METERS: [PortMeters; 4] = [DNS_ANSWERS, HELD_PACKETS, REQUESTS, DNS_QUERIES];
 
@@ -293,7 +296,7 @@ impl Kind {
             Kind::DnsAnswer => PortMeters::with(id) == Some(DNS_ANSWERS),
             Kind::Held => PortMeters::with(id) == Some(HELD_PACKETS),
             Kind::Dhcp | Kind::RouterSolicitation => PortMeters::with(id) == Some(REQUESTS),
-            Kind::DnsQuery => PortMeters::with(id) == Some(DNS_QUERIES),
+            Kind::DnsQuery | Kind::FilteredQuery => PortMeters::with(id) == Some(DNS_QUERIES),
             _ => self.meter() == Some(id),
         }
     }

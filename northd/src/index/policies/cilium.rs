@@ -197,6 +197,8 @@ pub enum Finding {
     Ignored,
     /// A valid part needs something that weft lacks.
     Unserved,
+    /// A part needs an object that the cluster lacks, such as the Service of its DNS.
+    Incomplete,
     /// A part has an error, and fails closed.
     Invalid,
 }
@@ -208,7 +210,10 @@ impl Finding {
         let kind = &problem.object.as_ref()?.kind;
         kind.starts_with("Cilium").then(|| match &problem.message {
             text if text.contains(IGNORED) => Self::Ignored,
-            text if text.contains(rule::DROPPED) => Self::Unserved,
+            text if text.contains(rule::DROPPED) || text.contains("is not served") => {
+                Self::Unserved
+            }
+            text if text.contains("dnsService") => Self::Incomplete,
             _ if problem.field.ends_with(".nodeSelector") => Self::Unserved,
             _ => Self::Invalid,
         })

@@ -230,7 +230,7 @@ impl Reading<'_> {
             action,
             peers: Some(peers),
             ports: has_ports.then_some(ports),
-            position: 0,
+            ..Rule::default()
         })
     }
 

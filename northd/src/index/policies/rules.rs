@@ -16,7 +16,7 @@
 //! | --- | --- | --- |
 //! | cluster-wide, before NetworkPolicies | 1 | 30,000 − 25 × the policy's `priority` − step |
 //! | NetworkPolicies | 2 | 1001 for what they allow, 1000 for everything else |
-//! | Cilium's | 2 | 1003 for denials, 1001 for what they allow, 901 for refused rules |
+//! | Cilium's | 2 | 1003 for denials, 1001 for what they allow, 901 to 903 for refused rules and DNS names |
 //! | cluster-wide baseline, after NetworkPolicies | 3 | as in tier 1 |
 //! | isolation by Cilium's | 3 | 1000 |
 //!
@@ -149,8 +149,12 @@ impl Drafting<'_, '_> {
     /// Adds the rules of one of Cilium's policies. `list` is the path of those that allow.
     fn of_cilium(&mut self, list: &str, rules: &[Rule], fits: bool) {
         let mut closed = BTreeSet::new();
-        for rule in rules {
+        for (number, rule) in rules.iter().enumerate() {
             let (action, at) = (rule.action, rule.position);
+            if fits && !rule.queries.is_empty() {
+                self.filter(&format!("{list}[{at}]:dns{number}"), rule);
+                continue;
+            }
             let (name, priority) = match action {
                 Action::Deny => (format!("{list}Deny[{at}]"), DENIAL),
                 Action::Refuse => (format!("{list}[{at}]:refused"), cilium::REFUSED),
@@ -165,6 +169,28 @@ impl Drafting<'_, '_> {
                 self.rule(&name, rule, verdict);
             } else if action != Action::Allow && closed.insert(action) {
                 self.rule(&name, &Rule::default(), verdict);
+            }
+        }
+    }
+
+    /// Adds the ACLs of a rule that allows only some [DNS queries](cilium::QUERIES).
+    fn filter(&mut self, name: &str, rule: &Rule) {
+        let patterns = joined(&rule.queries, " ");
+        let allowed = format!(" && udp && {}", Symbol::Reg9.is(cilium::ticket(&patterns)));
+        for (suffix, action, priority, more) in [
+            (":mark", Action::Refuse, OTHER_QUERIES, " && udp"),
+            ("", Action::Allow, QUERIES, &allowed),
+        ] {
+            let first = self.acls.len();
+            let verdict = Verdict {
+                action,
+                priority,
+                ..ALLOWED
+            };
+            self.rule(&[name, suffix].concat(), rule, verdict);
+            for Acl { row, .. } in self.acls.iter_mut().skip(first) {
+                row.match_expression = [&row.match_expression, more].concat().into();
+                row.external_ids.insert(cilium::QUERIES, patterns.clone());
             }
         }
     }
@@ -466,6 +492,9 @@ const ISOLATION: i64 = 1000;
 /// The same for a NetworkPolicy while Cilium's kinds are enforced. Packets to a pod's own host
 /// leave the tier just above it (`HOST_NOT_ISOLATED` in the compiler).
 const BELOW_REFUSED: i64 = cilium::REFUSED - 1;
+/// Priority of the ACLs that allow some DNS queries, and of those that mark all queries.
+const QUERIES: i64 = cilium::REFUSED + 2;
+const OTHER_QUERIES: i64 = cilium::REFUSED + 1;
 /// Priority of the denials in Cilium's policies.
 const DENIAL: i64 = 1003;
 /// Number of ACL priorities that are reserved for each priority of a cluster-wide policy.

@@ -88,6 +88,8 @@ pub(super) struct Rule {
     pub(super) ports: Option<Vec<Port>>,
     /// Its place in its list, in one of Cilium's policies. 0 in the other kinds.
     pub(super) position: u32,
+    /// For [`Action::Refuse`]: the names of the DNS queries that pass nevertheless.
+    pub(super) queries: Box<[Pattern]>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -358,7 +360,7 @@ impl Reading<'_> {
                 action,
                 peers,
                 ports,
-                position: 0,
+                ..Rule::default()
             };
             match rule.flows() {
                 ..=RULE_FLOWS => read.push(rule),

@@ -32,7 +32,7 @@ use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
 use weft_schema::internal::MESH_PROBES;
 use weft_schema::service::{FORWARDED, PROBES};
 
-use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, peer, sample, to};
+use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, peer, query, sample, to};
 use crate::cells::cell::{self, Reader};
 use crate::guest::live_migration;
 use crate::network::model::{Place, SwitchPort};
@@ -100,6 +100,7 @@ fn compile_at(
     };
     let sender = SendingPort::new(datapath, key);
     domain::compile(reader, draft, (sender, place), &terms);
+    query::compile(draft, (sender, place), &terms);
     live_migration::tracking::compile(reader, draft, (datapath, key), place);
     let mut clauses: BTreeMap<(Stage, u16, Match), Vec<OfAction>> = BTreeMap::new();
     for (acl, term) in terms {

@@ -21,6 +21,7 @@ use weft_schema::internal::{AclRow, cilium};
 use weft_schema::keys;
 
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
+use crate::pipeline::register::mode;
 use crate::pipeline::stage::Stage;
 use crate::policy::acl::step::{Step, Tier};
 
@@ -80,6 +81,11 @@ impl Side {
     }
 }
 
+/// Returns whether an ACL only marks [DNS queries](cilium::QUERIES), instead of dropping them.
+pub(super) fn is_marking(row: &AclRow, side: Side) -> bool {
+    side == Side::AfterLb && row.action == "drop" && row.external_ids.contains_key(cilium::QUERIES)
+}
+
 /// Converts the priority of a row (0 to 32,767) into that of its flows. It is doubled, and one is
 /// added if the ACL denies. So a denial wins among ACLs of equal priority, which OVN leaves
 /// undefined. The exception is priority 0, where both kinds get 1.
@@ -99,6 +105,10 @@ fn verdict(row: &AclRow, side: Side, step: Step, drops_by_default: bool) -> Vec<
         Pipeline::Egress => Stage::LsOutStateful,
     });
     let (verdict, actions) = match (row.action.as_str(), step.next_tier()) {
+        ("drop", _) if is_marking(row, side) => {
+            let filtered = vec![mode::bit(mode::FILTERED).set(1)];
+            (Verdict::Pass, [filtered, step.enter(stage)].concat())
+        }
         ("drop", _) => (Verdict::Drop, denied),
         ("reject", _) => (Verdict::Reject, [vec![reject(stage)], denied].concat()),
         ("pass", Some(next)) => (Verdict::Pass, next.enter(stage)),

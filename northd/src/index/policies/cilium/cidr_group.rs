@@ -26,7 +26,9 @@ struct Written {
 impl CidrGroup {
     pub(crate) fn read(document: &Document) -> Self {
         let networks = document.spec().and_then(|written: Written| {
-            let texts = written.networks.iter().flatten().enumerate();
+            let message = "is missing; write a list of networks, or []".to_owned();
+            let texts = (written.networks).ok_or(("spec.externalCIDRs".to_owned(), message))?;
+            let texts = texts.iter().enumerate();
             let read = |(at, text): (usize, &String)| {
                 network(text).map_err(|message| (format!("spec.externalCIDRs[{at}]"), message))
             };

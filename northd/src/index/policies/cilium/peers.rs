@@ -148,7 +148,7 @@ impl RuleReader<'_, '_> {
                 }])
             }
             "Services" => self.services(field, entry),
-            _ => self.domain_name(field, entry),
+            _ => Some(vec![Peer::Domain(self.pattern(field, entry)?)]),
         }
     }
 
@@ -326,7 +326,8 @@ impl RuleReader<'_, '_> {
         self.reading.reject(field, message)
     }
 
-    fn domain_name(&mut self, field: &str, entry: &Value) -> Option<Vec<Peer>> {
+    /// Reads an entry of `toFQDNs` or of `rules.dns`.
+    pub(super) fn pattern(&mut self, field: &str, entry: &Value) -> Option<Pattern> {
         let written: WrittenDomain = self.reading.parse(field, entry)?;
         let texts = [written.match_name, written.match_pattern];
         let pattern = match texts
@@ -339,8 +340,7 @@ impl RuleReader<'_, '_> {
         };
         let message =
             "is no domain name; write matchName: example.com, or matchPattern: \"*.example.com\"";
-        let peers = pattern.map(|it| vec![Peer::Domain(it)]);
-        peers.or_else(|| self.reading.reject(field, message))
+        pattern.or_else(|| self.reading.reject(field, message))
     }
 }
 

@@ -2,10 +2,13 @@
 //!
 //! An entry of `toPorts` may limit what its connections carry, such as HTTP requests. weft reads no
 //! payload, so the ports of such an entry are *refused*: their connections are dropped, unless
-//! another rule allows them.
+//! another rule allows them. The exception is a list of names for DNS queries.
+
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde_json::Value;
+use weft_schema::internal::domain_name::Pattern;
 
 use super::rule::{DROPPED, List, RuleReader};
 use crate::index::objects::document::part;
@@ -19,6 +22,8 @@ pub(super) struct Ports {
     /// `None` if the rule names none, and so matches all protocols.
     pub(super) served: Option<Vec<Port>>,
     pub(super) refused: Vec<Port>,
+    /// Ports to which only the DNS queries for some names may go.
+    pub(super) filtered: Vec<(Vec<Port>, Box<[Pattern]>)>,
 }
 
 #[derive(Deserialize)]
@@ -91,7 +96,10 @@ impl RuleReader<'_, '_> {
             let ports = self.port_list(&format!("{field}.ports"), part(entry, "ports"))?;
             let served = all.served.get_or_insert_default();
             match unserved(entry, list) {
-                Ok(None) => served.extend(ports),
+                Ok(None) => match self.queries(&field, list, entry)? {
+                    None => served.extend(ports),
+                    Some(patterns) => all.filtered.push((ports, patterns)),
+                },
                 Ok(Some((below, message))) => {
                     all.refused.extend(ports);
                     notices.push((format!("{field}.{below}"), message));
@@ -106,6 +114,31 @@ impl RuleReader<'_, '_> {
             self.reading.refuse(field, format!("{reason}{DROPPED}"));
         }
         Some(all)
+    }
+
+    /// Reads `rules.dns` of an entry. The inner `None` stands for all names.
+    fn queries(
+        &mut self,
+        field: &str,
+        list: List,
+        entry: &Value,
+    ) -> Option<Option<Box<[Pattern]>>> {
+        let field = format!("{field}.rules.dns");
+        let written: Option<Vec<Value>> =
+            (self.reading).parse(&field, part(part(entry, "rules"), "dns"))?;
+        let mut patterns = BTreeSet::new();
+        for (at, entry) in written.iter().flatten().enumerate() {
+            patterns.insert(self.pattern(&format!("{field}[{at}]"), entry)?);
+        }
+        if patterns.is_empty() || Pattern::of_cilium("*").is_some_and(|it| patterns.contains(&it)) {
+            return Some(None);
+        }
+        if list.is_ingress {
+            return self
+                .reading
+                .reject(field, "works only in egress; move or remove it");
+        }
+        Some(Some(patterns.into_iter().collect()))
     }
 
     fn port_list(&mut self, field: &str, written: &Value) -> Option<Vec<Port>> {
@@ -173,12 +206,10 @@ fn unserved(entry: &Value, list: List) -> Result<Option<(String, &'static str)>,
     let mut found = None;
     for (path, value) in own.map(|(key, value)| (key.clone(), value)).chain(inner) {
         let entries = value.as_array().map(Vec::as_slice);
-        let allows_all = |it: &Value| part(it, "matchPattern") == "*";
         let reason = match path.as_str() {
             _ if value.is_null() || value == "" || entries.is_some_and(<[_]>::is_empty) => continue,
             _ if list.denies => return Err(path),
-            "rules.dns" if entries.is_some_and(|all| all.iter().any(allows_all)) => continue,
-            "rules.dns" => "weft does not filter DNS queries, and serves only matchPattern \"*\"",
+            "rules.dns" => continue,
             "rules.http" => "weft does not filter HTTP requests",
             "rules.kafka" | "rules.l7proto" | "rules.l7" | "listener" => "weft has no such proxy",
             "terminatingTLS" | "originatingTLS" | "serverNames" => "weft reads no TLS",

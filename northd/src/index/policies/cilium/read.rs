@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | a rule | it allows nothing, or denies everything (`rule.rs`) |
 //! | `endpointSelector` | nothing is allowed, for all pods that may be meant |
-//! | an unknown list, such as a misspelt `ingress` | each direction without rules isolates |
+//! | an unknown list, such as a misspelt `ingress` | its direction isolates, or denies everything |
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use serde::Deserialize;
@@ -71,14 +71,31 @@ impl RuleReader<'_, '_> {
                 return None;
             }
         }
-        let before = self.reading.problems.len();
-        let pods = self.subject(&format!("{field}.endpointSelector"), selector);
+        let has_content =
+            |it: (&String, &Value)| !it.1.is_null() && !INERT.contains(&it.0.as_str());
+        if written
+            .as_object()
+            .is_some_and(|it| !it.iter().any(has_content))
+        {
+            return self.reading.reject(field, no_rules());
+        }
+        let (before, own) = (
+            self.reading.problems.len(),
+            format!("{field}.endpointSelector"),
+        );
+        let pods = self.subject(&own, selector);
         let may_allow = self.reading.problems.len() == before;
+        if pods.is_none() && may_allow {
+            let message = format!(
+                "can match no pod{IGNORED}; check its namespace, and the setting clusterName"
+            );
+            self.reading.refuse(own, message);
+        }
         if let Some(pods) = pods.as_ref().filter(|_| !may_allow) {
             let effect = format!("it allows nothing for the pods {pods}");
             self.reading.add_consequence(before, &effect);
         }
-        let has_lost_rules = self.has_unknown_list(field, written);
+        let lost = self.lost_lists(field, written);
         let mut directions = [true, false].map(|is_ingress| {
             let lists = [false, true].map(|denies| List { is_ingress, denies });
             let [allowing, denying] = lists.map(|list| self.list(field, list, written));
@@ -86,13 +103,36 @@ impl RuleReader<'_, '_> {
                 .into_iter()
                 .chain(denying)
                 .reduce(|a, b| [a, b].concat());
-            rules.or(has_lost_rules.then(Vec::new))
+            let mut lost = lost
+                .iter()
+                .filter(|it| it.is_ingress == is_ingress)
+                .peekable();
+            let mut rules = rules.or(lost.peek().map(|_| Vec::new()))?;
+            let written = part(
+                written,
+                if is_ingress {
+                    "ingressDeny"
+                } else {
+                    "egressDeny"
+                },
+            );
+            let count = written.as_array().map_or(1, Vec::len);
+            rules.extend(lost.any(|it| it.denies).then(|| Rule {
+                action: Action::Deny,
+                position: count.try_into().unwrap_or(u32::MAX),
+                ..Rule::default()
+            }));
+            Some(rules)
         });
-        if directions.iter().all(Option::is_none) {
+        let has_rules = directions.iter().any(Option::is_some);
+        if !has_rules && may_allow {
             return self.reading.reject(field, no_rules());
+        } else if !has_rules {
+            // The rules may be inside the faulty selector.
+            directions = [Some(Vec::new()), Some(Vec::new())];
         }
         for rules in directions.iter_mut().flatten() {
-            rules.retain(|rule: &Rule| may_allow || rule.action != Action::Allow);
+            rules.retain(|it| may_allow || it.action != Action::Allow && it.queries.is_empty());
             rules.shrink_to_fit();
         }
         let field = format!("{field}.enableDefaultDeny");
@@ -100,7 +140,10 @@ impl RuleReader<'_, '_> {
             .reading
             .parse(&field, part(written, "enableDefaultDeny"));
         let default: DefaultDeny = Option::flatten(default).unwrap_or_default();
-        let isolates = [default.ingress, default.egress].map(|it| it != Some(false));
+        let isolates =
+            [(true, default.ingress), (false, default.egress)].map(|(is_ingress, it)| {
+                it != Some(false) || lost.iter().any(|it| it.is_ingress == is_ingress)
+            });
         let [ingress, egress] = directions;
         Some(Spec {
             pods: pods?,
@@ -129,32 +172,41 @@ impl RuleReader<'_, '_> {
         pod_selector(conditions)
     }
 
-    /// Reports unknown fields. Returns whether one of them is a list, which may have rules.
-    fn has_unknown_list(&mut self, field: &str, spec: &Value) -> bool {
+    /// Reports unknown fields. Returns the lists that they may stand for.
+    fn lost_lists(&mut self, field: &str, spec: &Value) -> Vec<List> {
         let fields = spec.as_object().into_iter().flatten();
-        let mut has_list = false;
-        for (name, value) in fields.filter(|it| !KNOWN.contains(&it.0.as_str())) {
-            let effect = match value.is_array() {
-                true => ", so both directions are limited",
-                false => IGNORED,
+        let is_known = |name: &str| KNOWN.contains(&name) || INERT.contains(&name);
+        let mut lost = Vec::new();
+        for (name, value) in fields.filter(|it| !is_known(it.0)) {
+            let has = |part: &str| name.to_lowercase().contains(part);
+            let (sides, packets): (&[bool], _) = match (has("ingres"), has("egres")) {
+                (true, false) => (&[true], "ingress"),
+                (false, true) => (&[false], "egress"),
+                _ if value.is_array() => (&[true, false], "both directions"),
+                _ => (&[], ""),
+            };
+            let denies = has("deny");
+            let effect = match (sides, denies) {
+                ([], _) => IGNORED.to_owned(),
+                (_, true) => format!(", so the policy denies everything in {packets}"),
+                (_, false) => format!(", so the policy isolates its pods in {packets}"),
             };
             let message = format!("is unknown{effect}; correct or remove it");
             self.reading.refuse(format!("{field}.{name}"), message);
-            has_list |= value.is_array();
+            lost.extend(sides.iter().map(|&is_ingress| List { is_ingress, denies }));
         }
-        has_list
+        lost
     }
 }
 
-const KNOWN: [&str; 10] = [
-    "description",
+const KNOWN: [&str; 7] = [
     "egress",
     "egressDeny",
     "enableDefaultDeny",
     "endpointSelector",
     "ingress",
     "ingressDeny",
-    "labels",
-    "log",
     "nodeSelector",
 ];
+/// Fields without any effect.
+const INERT: [&str; 3] = ["description", "labels", "log"];

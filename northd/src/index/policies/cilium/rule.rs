@@ -18,7 +18,7 @@ use crate::index::workloads::labels::PodSelector;
 
 /// The end of the message about a part that weft does not serve.
 pub(super) const DROPPED: &str =
-    ", so these connections are dropped; remove the field to allow them";
+    ", so these connections are dropped unless another rule allows them; remove the field";
 
 /// The state of parsing one policy.
 pub(super) struct RuleReader<'a, 's> {
@@ -77,7 +77,7 @@ impl RuleReader<'_, '_> {
             _ => {
                 let before = self.reading.problems.len();
                 (self.reading).refuse(field, "is not a list; write a dash before each rule");
-                return Some(self.closed(before, list, 0));
+                return Some(self.closed(before, list, (0, &Value::Null)));
             }
         };
         let mut rules = Vec::new();
@@ -88,50 +88,70 @@ impl RuleReader<'_, '_> {
                     "and the rules after it are beyond the {NAMESPACE_FLOWS} flows that a policy may need on a node; divide the policy"
                 );
                 self.reading.refuse(field, message);
-                rules.extend(self.closed(before, list, position));
+                rules.extend(self.closed(before, list, (position, &Value::Null)));
                 break;
             }
             rules.extend(match self.rule(&field, list, written) {
                 Some(read) => read.into_iter().map(|it| Rule { position, ..it }).collect(),
-                None => self.closed(before, list, position),
+                None => self.closed(before, list, (position, written)),
             });
         }
         (!entries.is_empty()).then_some(rules)
     }
 
     /// Returns what replaces a rule that has the problems from index `first` on.
-    fn closed(&mut self, first: usize, list: List, position: u32) -> Vec<Rule> {
+    fn closed(
+        &mut self,
+        first: usize,
+        list: List,
+        (position, written): (u32, &Value),
+    ) -> Vec<Rule> {
+        // Networks never match a pod or a node, so a list that has grown too long spares these.
+        let mut keys = written.as_object().into_iter().flat_map(|it| it.keys());
+        let is_of_world = keys.clone().any(|it| it.contains("CIDR"))
+            && keys.all(|it| it.contains("CIDR") || it == "toPorts" || it == "icmps");
         let effect = match list.denies {
+            true if is_of_world => "the rule denies everything outside the cluster",
             true => "the rule denies everything",
             false => "the rule allows nothing",
         };
         self.reading.add_consequence(first, effect);
         let everything = Rule {
             action: Action::Deny,
+            peers: is_of_world.then(|| vec![WORLD]),
             position,
             ..Rule::default()
         };
         Vec::from_iter(list.denies.then_some(everything))
     }
 
-    /// Returns a rule for the ports that weft serves, and one that drops the others. `None` if the
-    /// written rule has an error.
+    /// Returns a rule for the ports that weft serves, one that drops the others, and one for each
+    /// list of DNS names. `None` if the written rule has an error.
     fn rule(&mut self, field: &str, list: List, written: &Value) -> Option<Vec<Rule>> {
         if !written.is_object() && !written.is_null() {
             return (self.reading).reject(field, "is not an object; write one with peers or ports");
         }
         let peers = self.peers(field, list, written)?;
         let ports = self.ports(field, list, written)?;
+        if ports.filtered.len().saturating_add(2) > PARTS_MAX {
+            let message = "has too many lists of DNS names; join them, or divide the rule";
+            return self.reading.reject(format!("{field}.toPorts"), message);
+        }
         let mut rules = Vec::new();
         if peers.is_some() || ports.served.is_some() {
-            let served = (list.action(), ports.served);
-            for (action, ports) in [served, (Action::Refuse, Some(ports.refused))] {
+            let served = (list.action(), ports.served, Box::default());
+            let refused = [(ports.refused, Box::default())]
+                .into_iter()
+                .chain(ports.filtered);
+            let refused = refused.map(|(ports, queries)| (Action::Refuse, Some(ports), queries));
+            for (action, ports, queries) in [served].into_iter().chain(refused) {
                 let peers = peers.clone();
                 rules.push(Rule {
                     action,
                     peers,
                     ports,
                     position: 0,
+                    queries,
                 });
             }
         }
@@ -146,6 +166,14 @@ impl RuleReader<'_, '_> {
             let needs_pods = !list.is_ingress && rule.names_ports();
             if let Some(peers) = rule.peers.as_mut().filter(|it| needs_pods && has_pods(it)) {
                 peers.push(Peer::Pods(PodSelector::all()));
+            }
+            if !rule.queries.is_empty() && rule.domains().next().is_some() {
+                let message = "has both toFQDNs and rules.dns; name the DNS server in another way";
+                return self.reading.reject(field, message);
+            }
+            // No ACL can drop the packets to a name, so its ports close for all that it may be.
+            if rule.action == Action::Refuse && rule.domains().next().is_some() {
+                rule.peers = Some(vec![WORLD]);
             }
             let flows = rule.flows();
             self.limits.flows = self.limits.flows.saturating_add(flows);
@@ -180,12 +208,12 @@ impl RuleReader<'_, '_> {
     }
 }
 
-/// Joins the served and the refused part of a rule into one that is refused.
+/// Joins the parts of a rule into one that is refused.
 fn refuse_all(rules: &mut Vec<Rule>) {
     let second = rules.drain(rules.len().min(1)..).flat_map(|it| it.ports);
     let more = Vec::from_iter(second.flatten());
     if let Some(first) = rules.first_mut() {
-        first.action = Action::Refuse;
+        (first.action, first.queries) = (Action::Refuse, Box::default());
         first
             .ports
             .iter_mut()
@@ -198,3 +226,7 @@ fn names_own_host(rule: &Rule) -> bool {
     let peers = rule.peers.as_ref();
     peers.is_none_or(|peers| classes.iter().any(|it| peers.contains(it)))
 }
+
+/// Most rules that one written rule becomes. Cilium allows 40 entries in `toPorts`.
+const PARTS_MAX: usize = 42;
+const WORLD: Peer = Peer::Class(Classes::Only(Class::World));

@@ -28,6 +28,19 @@ impl Rule {
     /// conjunctive match, so peers and ports add up instead of multiplying. One more flow carries
     /// the verdict.
     pub(crate) fn flows(&self) -> usize {
+        let names = self
+            .queries
+            .iter()
+            .map(|it| if it.is_glob() { GLOB_FLOWS } else { 1 });
+        // A rule with names of queries has two ACLs.
+        let acls = if self.queries.is_empty() { 1 } else { 2 };
+        names.fold(
+            self.flows_of_acl().saturating_mul(acls),
+            usize::saturating_add,
+        )
+    }
+
+    fn flows_of_acl(&self) -> usize {
         let peers = self
             .peers
             .iter()

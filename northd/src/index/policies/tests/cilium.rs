@@ -85,6 +85,30 @@ fn rules_become_acls_that_no_new_pod_or_node_changes() {
 }
 
 #[test]
+fn names_of_dns_queries_need_the_controller_unless_one_of_them_is_a_star() {
+    let with = |names: &str| {
+        let index = cluster(&format!(
+            "egress: [{{toPorts: [{{ports: [{{port: '53', protocol: UDP}}], rules: {{dns: [{names}]}}}}]}}]"
+        ));
+        assert_eq!(messages(&index), [""; 0]);
+        rules(&index)
+    };
+    assert_eq!(
+        with("{matchName: a.example}, {matchPattern: '*'}"),
+        ["1001 allow-related udp.dst == 53"]
+    );
+    let ticket = weft_schema::internal::cilium::ticket("a.example");
+    let allowed = format!(
+        "903 allow-related udp.dst == 53 && udp && {}",
+        weft_expr::Symbol::Reg9.is(ticket)
+    );
+    assert_eq!(
+        with("{matchName: A.example.}"),
+        ["902 drop udp.dst == 53 && udp", &allowed]
+    );
+}
+
+#[test]
 fn without_the_setting_a_policy_has_no_rows_and_is_reported() {
     let index = cluster_with(Features::default(), &cilium("ingress: [{}]"));
     assert_eq!(acls(&index), [""; 0]);
@@ -115,9 +139,9 @@ fn a_part_that_weft_does_not_serve_fails_closed_and_names_its_field() {
             refused,
         ),
         (
-            &port("rules: {dns: [{matchName: a.example}]}"),
-            "toPorts[0].rules.dns",
-            refused,
+            &port("rules: {dns: [{matchNames: a.example}]}"),
+            "toPorts[0].rules.dns[0].matchNames",
+            None,
         ),
         (&port("rule: {http: [{}]}"), "toPorts[0].rule", None),
         (
@@ -145,7 +169,21 @@ fn a_part_that_weft_does_not_serve_fails_closed_and_names_its_field() {
             "toFQDNs[0]",
             None,
         ),
-        ("egres: [{toEntities: [all]}]", "spec.egres", None),
+        (
+            "egres: [{toEntities: [all]}], enableDefaultDeny: {egress: false}",
+            "spec.egres",
+            None,
+        ),
+        (
+            "egressdeny: {toEntities: [world]}",
+            "spec.egressdeny",
+            everything,
+        ),
+        (
+            "egress: [{toFQDNs: [{matchName: a.example}], toPorts: [{ports: [{port: '80', protocol: TCP}], serverNames: [a]}]}]",
+            "serverNames",
+            Some("901 drop reg0[25] && tcp.dst == 80"),
+        ),
         (
             "egressDeny: [{toEntities: [moon]}]",
             "egressDeny[0].toEntities[0]",
@@ -154,7 +192,7 @@ fn a_part_that_weft_does_not_serve_fails_closed_and_names_its_field() {
         (
             "egressDeny: [{toCIDR: [10.0.0.0/33]}]",
             "egressDeny[0].toCIDR[0]",
-            everything,
+            Some("1003 drop reg0[25] && ip"),
         ),
         (
             "egressDeny: {toEntities: [world]}",
@@ -175,6 +213,46 @@ fn a_part_that_weft_does_not_serve_fails_closed_and_names_its_field() {
                 .any(|it| it.starts_with("3 1000 drop inport")),
             "{spec}"
         );
+    }
+}
+
+#[test]
+fn an_object_that_has_no_effect_is_reported() {
+    for (object, part, acls_count) in [
+        (
+            "kind: CiliumCIDRGroup, externalCIDRs: [192.0.2.0/24]",
+            "spec.externalCIDRs: is missing",
+            0,
+        ),
+        (
+            "kind: CiliumNetworkPolicy, spec: {}",
+            "spec: has no rules",
+            0,
+        ),
+        (
+            "kind: CiliumNetworkPolicy, spec: {endpointSelector: {matchLabels: {io.cilium.k8s.policy.cluster: east}}, egress: [{}]}",
+            "can match no pod",
+            0,
+        ),
+        (
+            "kind: CiliumNetworkPolicy, spec: {endpointSelector: {ingress: [{}]}}",
+            "it allows nothing",
+            2,
+        ),
+        (
+            "kind: CiliumNetworkPolicy, spec: [{endpointSelector: {}, ingress: [{}]}]",
+            "it allows nothing",
+            2,
+        ),
+    ] {
+        let text = format!("{{metadata: {{name: p}}, {object}}}");
+        let index = cluster_with(Features::of_new_cluster(), &text);
+        let problems = messages(&index);
+        assert!(
+            matches!(&problems[..], [it] if it.contains(part)),
+            "{problems:?}"
+        );
+        assert_eq!(acls(&index).len(), acls_count, "{object}");
     }
 }
 
@@ -256,7 +334,12 @@ fn rules_beyond_the_limits_fail_closed() {
             "{:?}",
             messages(&index)
         );
-        assert_eq!(rules(&index), ["1003 drop ip"]);
+        let class = if rule.starts_with("toCIDR") {
+            "reg0[25] && "
+        } else {
+            ""
+        };
+        assert_eq!(rules(&index), [format!("1003 drop {class}ip")]);
     }
     let index = cluster(&format!("egress: [{{toCIDR: [{}]}}]", networks(4000)));
     assert_eq!((messages(&index), rules(&index).len()), (Vec::new(), 1));
