@@ -38,7 +38,7 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
     }
     rivals::check(cluster, &values, &mut report);
     balancers::check(cluster, &mut values, &mut report);
-    cilium::check(cluster, &values, &mut report);
+    cilium::check(cluster, &mut values, &mut report);
     webhooks::check(cluster, &mut report);
     nodes::check(cluster, &values, &mut report);
     taints::check(cluster, &values, &mut report);

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use weft_inspect::internal::{Report, count};
+use weft_inspect::internal::{Report, count, list};
 use weft_northd::Diagnostic;
 use weft_northd::index::Config;
 use weft_northd::internal::{CiliumFinding, Trial, read_manifests};
@@ -15,9 +15,12 @@ use super::cluster::{Cluster, text};
 use super::values::Values;
 
 /// A part that fails closed is a problem if weft will enforce the policies.
-pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
+pub(super) fn check(cluster: &Cluster, values: &mut Values, report: &mut Report) {
     let kinds = cluster.cilium.iter().map(|it| text(it, "/kind"));
     let policies = kinds.filter(|it| it.ends_with("Policy")).count();
+    if policies > 0 {
+        follow_settings(cluster, values, report);
+    }
     let map = serde_json::from_value(cluster.settings.clone()).unwrap_or_default();
     // Another check reports invalid settings.
     let (true, Ok((_, features))) = (policies > 0, in_force(&map, values.settings())) else {
@@ -53,7 +56,8 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
             false => report.warning(&summary, &lines),
         }
     } else if is_enforced {
-        report.fine(&format!("weft can enforce {all}."), &[]);
+        let advice = "docs/reference/cilium.md lists the differences from Cilium.";
+        report.fine(&format!("weft can enforce {all}."), &[advice]);
     }
     if !ignored.is_empty() {
         let parts = count(ignored.len(), "part");
@@ -62,6 +66,26 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
         report.warning(
             &format!("weft ignores {parts} of Cilium's policies."),
             &lines,
+        );
+    }
+}
+
+/// Takes the cluster's name from Cilium's settings, and reports those that change verdicts.
+fn follow_settings(cluster: &Cluster, values: &mut Values, report: &mut Report) {
+    let setting = |key: &str| cluster.cilium_settings["data"][key].as_str();
+    let name = setting("cluster-name").filter(|it| !["", "default"].contains(it));
+    if let Some(name) = name.filter(|_| values.get("config.clusterName").is_none()) {
+        values.set("config.clusterName", name.to_owned());
+    }
+    let others = DEFAULTS.iter().filter_map(|(key, default)| {
+        let own = setting(key).filter(|it| !it.is_empty() && it != default)?;
+        Some(format!("{key}: {own}"))
+    });
+    let others = Vec::from_iter(others);
+    if !others.is_empty() {
+        report.warning(
+            &format!("weft lacks these settings of Cilium: {}.", list(others)),
+            &["Its policies mean what they mean with Cilium's defaults. Compare them with weft preview."],
         );
     }
 }
@@ -81,6 +105,17 @@ fn problems(cluster: &Cluster, mut features: Features) -> Vec<Diagnostic> {
         problems.extend(unread);
     }
     let found = trial.settle().1.into_iter();
-    problems.extend(found.filter(|it| CiliumFinding::of(it).is_some()));
+    // The trial has no Services. Another check looks for that of the DNS.
+    let is_own = |it: CiliumFinding| it != CiliumFinding::Incomplete;
+    problems.extend(found.filter(|it| CiliumFinding::of(it).is_some_and(is_own)));
     problems
 }
+
+/// Keys of the ConfigMap `cilium-config` that change verdicts, with their defaults.
+const DEFAULTS: [(&str, &str); 5] = [
+    ("allow-localhost", "auto"),
+    ("enable-policy", "default"),
+    ("labels", ""),
+    ("policy-audit-mode", "false"),
+    ("policy-cidr-match-mode", ""),
+];

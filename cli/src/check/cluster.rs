@@ -30,6 +30,8 @@ pub(super) struct Cluster {
     pub(super) pools: Vec<Value>,
     /// Cilium's policies and CIDR groups.
     pub(super) cilium: Vec<Value>,
+    /// The ConfigMap `cilium-config`.
+    pub(super) cilium_settings: Value,
     /// The configurations of validating and mutating webhooks.
     pub(super) webhooks: Vec<Value>,
     /// The Service `kubernetes`.

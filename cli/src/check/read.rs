@@ -52,6 +52,7 @@ pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
             all(read("/apis/cilium.io/v2/ciliumcidrgroups").await),
         ]
         .concat(),
+        cilium_settings: read(&format!("{system}/configmaps/cilium-config")).await,
         webhooks: [
             all(read(&hooks("validating")).await),
             all(read(&hooks("mutating")).await),

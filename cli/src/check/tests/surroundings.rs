@@ -169,3 +169,34 @@ fn each_confirmation_ends_with_its_condition() {
         check(fails, set, line, false);
     }
 }
+
+#[test]
+fn only_a_refused_part_of_an_enforced_cilium_policy_stops_the_installation() {
+    fn with(cluster: &mut Cluster, rule: Value) {
+        let spec = json!({"endpointSelector": {}, "egress": [rule]});
+        let metadata = json!({"name": "p", "namespace": "shop"});
+        cluster.cilium = vec![
+            json!({"apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy", "metadata": metadata, "spec": spec}),
+        ];
+        cluster.cilium_settings =
+            json!({"data": {"cluster-name": "east", "enable-policy": "always"}});
+    }
+    let named: Change = |it| with(it, json!({"toFQDNs": [{"matchName": "example.com"}]}));
+    let refused: Change = |it| {
+        with(
+            it,
+            json!({"toPorts": [{"ports": [{"port": "443"}], "serverNames": ["a"]}]}),
+        )
+    };
+    let field = "CiliumNetworkPolicy shop/p: spec.egress[0].toPorts[0].serverNames";
+    for (change, set, problems, part) in [
+        (named, "", 0, "weft can enforce 1 Cilium policy object"),
+        (named, "", 0, "--set config.clusterName=east"),
+        (named, "", 0, "enable-policy: always"),
+        (refused, "", 1, field),
+        (refused, "config.ciliumPolicies=report", 0, field),
+    ] {
+        check(change, set, part, true);
+        assert_eq!(facts(&answer(change, set))["problems"], problems, "{part}");
+    }
+}
