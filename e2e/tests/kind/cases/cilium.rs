@@ -35,10 +35,7 @@ pub(crate) fn policies_of_cilium_are_reported_previewed_and_then_enforced(
     eventually(|| cluster.apply(OBJECTS))?;
     prints(
         "status",
-        &[
-            "CiliumNetworkPolicy shop/web",
-            "while ciliumPolicies is report",
-        ],
+        &["cilium.io shop/web", "while ciliumPolicies is report"],
     )?;
     reaches(true)?;
     prints(
@@ -57,6 +54,11 @@ pub(crate) fn policies_of_cilium_are_reported_previewed_and_then_enforced(
     configure(cluster, "ciliumPolicies", "enforce")?;
     reaches(false)?;
     prints("status", &["weft does not filter HTTP requests"])?;
+    eventually(|| {
+        let events = cluster.kubectl("events -n shop --for ciliumnetworkpolicy/web")?;
+        ensure!(events.contains("toPorts[0].rules.http"), "{events}");
+        Ok(())
+    })?;
     let (from, to) = (&client.pod, &server.pod);
     prints(
         &format!("trace shop/{from} shop/{to}:8080"),
