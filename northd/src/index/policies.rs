@@ -9,10 +9,10 @@
 //!
 //! Each policy is parsed into a [`Spec`], whether it is a NetworkPolicy, one of the cluster-wide
 //! policies that administrators write, or one of Cilium's, which may have several (`cilium.rs`).
-//! Each label selector becomes a *group*: a `Port_Group` row
-//! with the ports of the selected pods. ACLs refer to pods only through groups. So a pod that
-//! starts or ends changes the groups that select it, and usually no ACL. The exception is a rule
-//! with a named port, if the pod is the first or last to give that name its number.
+//! Each label selector becomes a *group*: a `Port_Group` row with the ports of the selected pods.
+//! ACLs refer to pods only through groups. So a pod that starts or ends changes the groups that
+//! select it, and usually no ACL. The exception is a rule with a named port, if the pod is the
+//! first or last to give that name its number.
 //!
 //! Changes of policies, pods and nodes are only recorded when they arrive. [`Policies::translate`]
 //! then recomputes the affected rows, and [`Policies::take_rows`] hands them over.

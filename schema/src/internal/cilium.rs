@@ -19,7 +19,7 @@ use crate::{keys, tier};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// In a network of pods.
-    Pod,
+    Pod = 22,
     /// The node of the pod that the ACL applies to.
     Host,
     /// Another node.
@@ -33,7 +33,7 @@ impl Class {
     /// it, and only in [`tier::NAMESPACED`].
     #[must_use]
     pub const fn bit(self) -> u8 {
-        22 + self as u8
+        self as u8
     }
 }
 
