@@ -14,6 +14,7 @@
 # conformance: Kubernetes' own tests, built with Go.
 # ovn: the daemons that measurements compare weft with.
 # apiserver: etcd and kube-apiserver.      debian: the tools that install a newer Debian into a folder.
+# servers: nginx, Go and Node.js, whose HTTP servers the proxy is tested with.
 #
 # It runs on Debian and Ubuntu (apt), as root or with sudo. It needs no input, skips installed programs and starts no
 # daemon. This is the only logic outside Rust, because Rust may not be installed yet.
@@ -169,8 +170,8 @@ jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | conformance | ovn | apiserver | debian) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, ovn, apiserver or debian, then -- and a command" ;;
+    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | conformance | ovn | apiserver | servers | debian) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, ovn, apiserver, servers or debian, then -- and a command" ;;
     esac
     shift
 done
@@ -231,6 +232,12 @@ case $jobs in *" ovn "*)
 esac
 case $jobs in *" fuzz "*)
     want c++ g++
+    ;;
+esac
+case $jobs in *" servers "*)
+    want nginx nginx
+    want go golang-go
+    want node nodejs
     ;;
 esac
 case $jobs in *" kind "*)

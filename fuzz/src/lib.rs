@@ -20,6 +20,7 @@ mod dhcp;
 mod dns;
 pub mod expr_match;
 pub mod frame;
+mod http_request;
 pub mod nb_row;
 pub mod openflow_message;
 pub mod openflow_text;
@@ -37,6 +38,7 @@ pub mod internal {
     pub use crate::bgp::check as check_bgp;
     pub use crate::dhcp::check as check_dhcp;
     pub use crate::dns::check as check_dns;
+    pub use crate::http_request::check as check_http_request;
 }
 
 /// A fuzz target.
@@ -68,6 +70,7 @@ targets! {
     dns,
     expr_match,
     frame,
+    http_request,
     nb_row,
     openflow_message,
     openflow_text,

@@ -8,6 +8,7 @@ pub mod direct;
 pub mod domain_name;
 pub mod encryption;
 pub mod holder;
+pub mod http;
 mod keyed;
 pub mod kinds;
 pub mod live_migration;

@@ -12,6 +12,7 @@
 
 mod features;
 mod of_nodes;
+mod of_proxy;
 
 use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
@@ -20,6 +21,7 @@ use ipnet::IpNet;
 
 pub use self::features::{Announce, Encapsulation, Features, PodBlocks};
 pub use self::of_nodes::{Blocked, SetupNeeds};
+pub use self::of_proxy::ProxyNeeds;
 use super::AddressRange;
 use Parser::{Networks, OneOf, Ranges, Text};
 
@@ -561,6 +563,17 @@ pub const SETTINGS: &[Setting] = &[
             default: "default",
             needs_hosts: false,
         }),
+        ..PLAIN
+    },
+    Setting {
+        key: "httpProxy",
+        parser: OneOf(&["auto", "always"], |it, word| {
+            it.features.keeps_proxy = word == "always";
+        }),
+        meaning: "`auto`: the proxy for the HTTP rules of [Cilium's policies](cilium.md) runs \
+            only while a rule needs it; `always`: the first rule does not wait for its start",
+        default: "`auto`",
+        example: "always",
         ..PLAIN
     },
     Setting {

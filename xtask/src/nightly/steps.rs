@@ -15,6 +15,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("release", "make release"),
     ("cargo-install", "xtask/setup.sh build fabric -- cargo xtask cargo-install"),
     ("fuzz", "make fuzz"),
+    ("http-servers", "xtask/setup.sh build servers -- cargo run --locked --package weft-proxy --example real_servers"),
     ("host", "make cases"),
     ("test-in-guest", "make test-kernel WEFT_CASES=basic"),
     ("oldest-kernel", "make e2e-kernel WEFT_CASES=datapath VM=--qemu"),

@@ -21,6 +21,7 @@ const CRATES: &[(&str, &str)] = &[
     ("compiler", "weft-compiler"),
     ("expr", "weft-expr"),
     ("inspect", "weft-inspect"),
+    ("requests", "weft-requests"),
     ("schema", "weft-schema"),
     ("openflow", "openflow-rs"),
     ("ovsdb", "weft-ovsdb"),
@@ -43,6 +44,7 @@ const SOURCES: &[&str] = &[
     "ovsdb/src/database",
     "ovsdb/src/record.rs",
     "preview/src",
+    "requests/src",
     "schema/src",
     "untrusted/src",
 ];

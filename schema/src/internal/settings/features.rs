@@ -36,6 +36,8 @@ pub struct Features {
     pub enforces_cilium: bool,
     /// The name by which Cilium's selectors know this cluster.
     pub cluster_name: String,
+    /// True if the HTTP proxy also runs while no rule needs it.
+    pub keeps_proxy: bool,
 }
 
 impl Features {
@@ -95,6 +97,7 @@ impl Default for Features {
             egress_exceptions: Vec::new(),
             enforces_cilium: false,
             cluster_name: "default".to_owned(),
+            keeps_proxy: false,
         }
     }
 }
