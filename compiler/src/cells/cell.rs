@@ -658,6 +658,10 @@ macro_rules! table {
     computed PeerNetworks -> Arc<acl::PeerNetworks> = acl::row::peer_networks;
     /// Demands the ACL flows of every port of a switch, because an ACL applies to all of them.
     computed PolicedSwitch(switch: Uuid) -> () = acl::row::policed_switch;
+    /// The ports that ACLs with HTTP rules of a direction apply to.
+    relation ProxiedSets(direction: weft_schema::internal::http::Direction) -> PortSet;
+    /// Demands the flows that connect each port of such a group to the proxy.
+    computed ProxiedGroup(group: Uuid) -> () = acl::row::proxied_group;
     /// ACLs that apply to these ports.
     sparse AclsAbout(ports: PortSet) -> Uuid;
     /// ACLs on a switch. Only filled with [`DefaultDrop`].

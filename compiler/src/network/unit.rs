@@ -18,6 +18,7 @@ pub(crate) mod defaults;
 mod derived;
 pub(crate) mod draft;
 mod echo_reply;
+pub(crate) mod entrance;
 pub(crate) mod fragments;
 mod full_frames;
 pub(crate) mod gateway;
@@ -134,6 +135,8 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Nat(nat) => nat::flow::compile(reader, &mut draft, *nat),
         Unit::Acl(acl) => acl::flow::compile_acl(reader, &mut draft, *acl),
         Unit::PolicedPort(port) => acl::flow::compile_port(reader, &mut draft, *port),
+        Unit::Proxy(direction) => acl::flow::detour::compile(reader, &mut draft, *direction),
+        Unit::Proxied(it) => acl::flow::detour::compile_pod(reader, &mut draft, *it).unwrap_or(()),
         Unit::AddressSet(set, part) => acl::flow::compile_set(reader, &mut draft, *set, *part),
         Unit::MacBinding(binding) => mac_binding::compile(reader, &mut draft, *binding),
         Unit::Holder(group, user) => holder::address::compile(reader, &mut draft, *group, user),

@@ -87,6 +87,11 @@ impl GroupId {
     /// The group that sends an encrypted packet into the tunnel. No switch has the key 0.
     pub(crate) const ENCRYPT: GroupId = GroupId(1);
 
+    /// The group that selects a replica of a direction's proxy.
+    pub(crate) const fn proxy(direction: weft_schema::internal::http::Direction) -> GroupId {
+        GroupId(2 + direction as u32)
+    }
+
     /// The group that sends to every port of a switch on this node.
     #[must_use]
     pub const fn local(datapath: DatapathKey) -> GroupId {

@@ -27,6 +27,12 @@ priorities! {
     }
 
     // Switches.
+    "ls_in_qos and ls_out_qos, above the rules" {
+        SECOND_LEG        65533 "releases a second leg that its client's ACLs give a ticket";
+        NO_SECOND_LEG     65532 "drops any other second leg";
+        TO_FIRST_LEG      65531 "looks a TCP packet with a ticket up among the first legs";
+        NO_FIRST_LEG      65530 "drops any other packet with a ticket";
+    }
     "ls_in_qos, ls_out_qos, lr_in_qos and lr_in_policy" {
         QOS                1000 "applies a QoS rule; plus the rule's priority";
         POLICY             1000 "applies a policy of the router; plus the policy's priority";
@@ -75,6 +81,10 @@ priorities! {
     }
     "ls_in_locate" {
         LOCATE_ERROR         10 "gives a router's error its source before the look-up";
+    }
+    "ls_in_pre_acl and ls_out_unsnat, below CLOSED_RECEIVER" {
+        SECOND_LEG_REPLY    510 "looks a possible reply to the proxy up";
+        FIRST_LEG_ERROR     500 "does the same for an ICMP error about the proxy's replies";
     }
     "ls_in_pre_acl" {
         HOST_FRAGMENT       120 "reassembles fragments from the host, to see their source port";
@@ -175,6 +185,7 @@ priorities! {
         NOTE_NEW            230 "notes for the record that the connection is new";
         HAIRPIN_DENIED      220 "takes a denied packet of a port to itself back to ingress";
         HAIRPIN_ALLOWED     210 "takes an allowed one to the ACLs of the other direction";
+        REVERSED_TICKET     205 "takes its ticket from a reversed reply";
         REVERSED            200 "restores the fields of a reversed reply";
         FILTER              130 "pauses a DNS query that a rule with names has not allowed yet";
         STORE_DENIED        121 "like BLOCK, and stores the generation; up to 2 more by protocol";
@@ -337,6 +348,9 @@ priorities! {
         HELD_ADDRESS        160 "answers ARP or ND that the host has passed on";
         NESTED_PORT         150 "finds a nested port by its VLAN";
         WRONG_TUNNEL        140 "drops all tunnel packets on a node with another kind of tunnel";
+        PROXY_ITSELF        132 "admits the packets that a replica of the proxy sends from its own address";
+        PROXY_REQUEST       131 "returns its packets of a second leg";
+        PROXY_REPLY         130 "returns its other TCP packets as replies on a first leg";
         ENCRYPTED_TUNNEL    120 "finds the node that an encrypted packet comes from";
         PLAIN_TUNNEL        110 "drops plain tunnel packets while encryption is on";
         INGRESS_PORT        100 "finds the port or node that a packet comes from";
@@ -344,7 +358,7 @@ priorities! {
     }
     "tunnel_in" {
         MIRRORED            310 "delivers the copy of a mirror to its sink";
-        NO_DATAPATH         300 "takes a packet of a watch or for a holder";
+        NO_DATAPATH         300 "takes a packet of a watch, for a holder, or of the proxy";
         VXLAN_PURPOSE       290 "takes the purpose of such a packet out of the source MAC";
         TRACK_COPY          250 "tracks a copy from the source of a migration";
         IDENTITY_IN         200 "takes the sender's identity out of the source MAC";
@@ -427,12 +441,18 @@ priorities! {
         REST_OF_SOURCE       20 "counts all others of a source, at one port";
         REST_OF_PORT         10 "counts all others of a port";
     }
+    "first_leg and which_leg" {
+        NEW_LEG             120 "selects a replica for a new connection";
+        SAME_TICKET         110 "sends a known one to its replica";
+        KNOWN_LEG           110 "does the same for a reply or an ICMP error";
+        OTHER_TICKET        100 "has a connection reset whose ticket has changed";
+    }
     "too_long" {
         LONG_REDIRECTED     120 "reports the MTU for a frame of a physical network on its way to a holder";
         LONG_SWITCHED       110 "does the same on its way to a port";
         LONG_SENT           100 "reports the MTU to a port with a larger one";
     }
-    "ls_in_dhcp_options, ls_in_dns_lookup, announce, copy, dns_query, generation, learn, note, overflow, request, sample and translated" {
+    "ls_in_dhcp_options, ls_in_dns_lookup, announce, chosen, copy, dns_query, from_proxy, generation, learn, note, overflow, request, sample, to_pod, to_proxy and translated" {
         ENTRY               100 "is the only kind of flow above the default";
     }
 }

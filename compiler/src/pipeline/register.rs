@@ -112,6 +112,8 @@ pub(crate) mod mode {
     pub(crate) const REVERSED: u32 = 1 << 10;
     /// The reversed reply is at the client's port, and not at the server's.
     pub(crate) const AT_CLIENT: u32 = 1 << 11;
+    /// An ACL has given the packet a ticket for the proxy. [`set`] does not change this bit.
+    pub(crate) const PROXIED: u32 = 1 << 15;
     /// A rule may allow the packet, depending on its DNS name. [`set`] does not change this bit.
     pub(crate) const FILTERED: u32 = 1 << 19;
     /// The controller may hold the packet if ACLs deny it. [`set`] does not change this bit.
@@ -127,6 +129,25 @@ pub(crate) mod mode {
     /// Sets these bits, and clears the others.
     pub(crate) fn set(modes: u32) -> Action {
         Symbol::Reg0.bits(6, 11).set(modes >> 6)
+    }
+}
+
+/// Registers and bits of `flags` for the detour through the proxy (`policy/acl/flow/detour.rs`).
+pub(crate) mod detour {
+    use weft_expr::{Action, Symbol};
+
+    /// Register with the ticket of a packet that has the mode [`PROXIED`](super::mode::PROXIED).
+    pub(crate) const TICKET: u8 = 7;
+    /// Register with the number of the replica that has sent a [`SECOND_LEG`].
+    pub(crate) const REPLICA: u8 = 6;
+    /// The proxy has sent the packet for a client, whose ACLs have to allow it again.
+    pub(crate) const SECOND_LEG: u32 = 1 << 12;
+    /// Lowest of three bits, one for each look-up that has found that the packet stays on its way.
+    pub(crate) const PASSED: u32 = 1 << 13;
+
+    /// Returns the action that writes [`TICKET`].
+    pub(crate) fn set(ticket: u32) -> Action {
+        Symbol::Reg7.set(ticket)
     }
 }
 
@@ -277,6 +298,13 @@ pub const ALL: &[RegisterField] = &[
         low: 0,
         width: 1,
         meaning: "the packet may leave by its ingress port; in_port is cleared at the same time, because a switch sends no packet out of its input port",
+    },
+    RegisterField {
+        name: "flags.detour",
+        field: "reg10",
+        low: 12,
+        width: 4,
+        meaning: "the packet is a second leg from the proxy; then a bit for each look-up among the legs that it has passed",
     },
     RegisterField {
         name: "flags.reassembled",
@@ -461,6 +489,9 @@ uses! {
     "reg0[7]"      "switch, ls_in_hairpin and stages with ACLs"   "the packet's connection leads from its port to the same port";
     "reg0[8..9]"   "switch, stages with ACLs"                     "the generation of the connection has been compared, and is the current one";
     "reg0[10..11]" "switch, stages with ACLs"                     "the packet is a reply with the fields of the client's packets, and is at the client's port";
+    "reg0[15]"     "switch, from the ACLs to the next QoS stage"  "the packet takes the detour through the proxy";
+    "reg7"         "switch, from the ACLs to the next QoS stage"  "the ticket of such a packet";
+    "reg6"         "switch, ls_in_policed to ls_in_qos"           "the replica of the proxy that has sent a second leg";
     "reg0[19]"     "switch, ls_in_acl_after_lb to ls_in_stateful" "a rule may allow the packet, depending on the name in its DNS query";
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";

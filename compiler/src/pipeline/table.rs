@@ -128,6 +128,18 @@ pub(crate) const NOTE: TableId = TableId(154);
 pub(crate) const OVERFLOW: TableId = TableId(155);
 /// Holds the digests of the other tables and of the groups. No packet reaches it.
 pub(crate) const MARKERS: TableId = TableId(156);
+/// Finds the replica of the proxy for a client's packet (`policy/acl/flow/detour.rs`).
+pub(crate) const FIRST_LEG: TableId = TableId(157);
+/// Follows the group that has chosen a replica: stores it with the connection.
+pub(crate) const CHOSEN: TableId = TableId(158);
+/// Follows the look-up of a packet that may belong to a connection of the proxy.
+pub(crate) const WHICH_LEG: TableId = TableId(159);
+/// Sends a packet to the node of its replica.
+pub(crate) const TO_PROXY: TableId = TableId(160);
+/// Sends a replica's packet to the node of the pod with the rule.
+pub(crate) const TO_POD: TableId = TableId(161);
+/// Lets that packet into the switch of the pod.
+pub(crate) const FROM_PROXY: TableId = TableId(162);
 
 /// Returns true if the flows of this table are learned or expire. The compiler does not know them,
 /// so weft neither compares nor removes them.
@@ -335,5 +347,35 @@ pub const ALL: &[PhysicalTable] = &[
         id: MARKERS,
         name: "markers",
         job: "stores digests of a large switch's flows and groups; no packet reaches it",
+    },
+    PhysicalTable {
+        id: FIRST_LEG,
+        name: "first_leg",
+        job: "finds the replica of the proxy for a packet with a ticket",
+    },
+    PhysicalTable {
+        id: CHOSEN,
+        name: "chosen",
+        job: "stores the replica of a new connection",
+    },
+    PhysicalTable {
+        id: WHICH_LEG,
+        name: "which_leg",
+        job: "sends replies and ICMP errors for the proxy to it; returns other packets to their stage",
+    },
+    PhysicalTable {
+        id: TO_PROXY,
+        name: "to_proxy",
+        job: "sends a packet to the node of its replica",
+    },
+    PhysicalTable {
+        id: TO_POD,
+        name: "to_pod",
+        job: "sends a replica's packet to the node of the pod with the HTTP rule",
+    },
+    PhysicalTable {
+        id: FROM_PROXY,
+        name: "from_proxy",
+        job: "lets that packet into the pod's switch",
     },
 ];

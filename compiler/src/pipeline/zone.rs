@@ -29,7 +29,7 @@ pub const PORTS: Zones = Zones {
     name: "ports",
     first: 1,
     last: 65_279,
-    job: "the number of the port's OpenFlow port; tracks the port's connections to load balancers, and all of them if it has ACLs. Egress addresses use the zones from 33002 to 63001, whose numbers belong to watches. Routers with a gateway port use two each from 63002 to 64999",
+    job: "the number of the port's OpenFlow port; tracks the port's connections to load balancers, and all of them if it has ACLs. Egress addresses use the zones from 33002 to 63001, whose numbers belong to watches. Routers with a gateway port use two each from 63002 to 64999, and the proxy 65004 to 65007",
 };
 
 /// Zones of routers that translate addresses or have load balancers.
@@ -45,6 +45,9 @@ pub const TRANSLATING_ROUTERS: u32 = 127;
 
 /// Maximum number of routers with a gateway port that translate addresses.
 pub(crate) const GATEWAY_ROUTERS: u32 = 999;
+
+/// First of four zones for the connections to and from the proxy. No interface has these numbers.
+pub(crate) const PROXY: u16 = 65_004;
 
 /// Zones in which a node's host reaches load balancers.
 pub const HOSTS: Zones = Zones {

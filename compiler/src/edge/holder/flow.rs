@@ -51,6 +51,10 @@ pub(crate) enum Purpose {
     PassToHolder = 4,
     /// A packet of a port that leaves the cluster with an egress address.
     Egress = 5,
+    /// A packet for a replica of the proxy. Its ingress port is the replica's number.
+    ToProxy = 6,
+    /// A packet from that replica.
+    FromProxy = 7,
 }
 
 impl Purpose {

@@ -35,6 +35,7 @@ use super::draft::{
     Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_name, from_port, keys_of,
     physical_flow, port_flow, start,
 };
+use super::entrance::as_sender;
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
 };
@@ -51,7 +52,7 @@ use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::output::physical::forget_ingress_port;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
-use crate::policy::{acl, identity, record};
+use crate::policy::{acl, record};
 use crate::punts::host_probe;
 use crate::routing::host_route;
 use crate::routing::host_route::row::{Reach, reach};
@@ -190,12 +191,12 @@ impl PortUnit<'_, '_, '_> {
     /// Adds the flows between the port's interface and its switch.
     fn physical(&mut self, port: Uuid) {
         let switch = self.port.switch;
-        let sender = identity::row::sent(self.reader, port, switch);
-        let Some((datapath, port)) = keys_of(self.reader, switch, port) else {
+        let sender = as_sender(self.reader, (switch, port), self.place);
+        let Some((sender, (datapath, port))) = sender.zip(keys_of(self.reader, switch, port))
+        else {
             return;
         };
         let ofport = self.place.ofport.get();
-        let load_ofport = live_migration::activation::load_ofport(self.place);
         let matches = Match::new().exact(Field::InPort, ofport);
         let (priority, matches, mut actions) = match &self.port.nest {
             None => (priority::INGRESS_PORT, matches, Vec::new()),
@@ -207,17 +208,12 @@ impl PortUnit<'_, '_, '_> {
                 (priority::NESTED_PORT, tagged, untag)
             }
         };
-        actions.extend([
-            OfAction::set(Field::Metadata, datapath.get()),
-            OfAction::set(Field::Reg(register::INPORT), port.get()),
-        ]);
-        actions.extend_from_slice(&load_ofport);
-        actions.extend(sender.into_iter().flat_map(identity::flow::enter));
+        actions.extend(sender);
         actions.extend(self.is_bridged.then(full_frames::mark));
         actions.extend(start(DatapathKind::Switch, Pipeline::Ingress));
         let classify = physical_flow(table::CLASSIFY, priority, matches, actions);
         self.draft.physical(&self.here, classify);
-        let mut actions = load_ofport;
+        let mut actions = live_migration::activation::load_ofport(self.place);
         actions.extend(start(DatapathKind::Switch, Pipeline::Egress));
         let output = port_flow(table::OUTPUT, datapath, port, actions);
         self.draft.physical(&self.here, output);

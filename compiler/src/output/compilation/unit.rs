@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
+use weft_schema::internal::http::Direction;
 
 use super::{CompiledFlow, CompiledGroup};
 use crate::network::node::NodeName;
@@ -67,6 +68,10 @@ pub(crate) enum Unit {
     Acl(Uuid),
     /// The flows that apply ACLs to one switch port.
     PolicedPort(Uuid),
+    /// The flows that all ports with HTTP rules of a direction share, and those of its proxy.
+    Proxy(Direction),
+    /// The flows that connect one such port to the proxy.
+    Proxied(Uuid),
     /// One of the 256 parts of an address set that ACLs name.
     AddressSet(AddressSet, u8),
     /// A next hop's MAC that is configured (`Static_MAC_Binding`).

@@ -34,6 +34,7 @@
 //!
 //! Must not: list the members of a set in the flows of an ACL's own unit.
 
+pub(crate) mod detour;
 mod domain;
 mod hairpin;
 mod peer;

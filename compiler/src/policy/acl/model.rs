@@ -26,6 +26,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Field, Masked, Symbol};
 use weft_schema::internal::domain_name::Pattern;
+use weft_schema::internal::http::Direction;
 
 use crate::pipeline::stage::Stage;
 use crate::policy::acl::step::{Step, Tier};
@@ -60,6 +61,8 @@ pub(crate) struct Acl {
     pub(crate) domain: Option<Box<Domain>>,
     /// The DNS queries that it is limited to.
     pub(crate) queries: Option<Box<Queries>>,
+    /// The ticket with which it sends connections to the proxy of a direction.
+    pub(crate) ticket: Option<(Direction, u32)>,
     /// Its flows go to the nodes that have a port of these groups, or of `switches`.
     pub(crate) groups: Vec<Uuid>,
     pub(crate) switches: Vec<Uuid>,

@@ -25,6 +25,7 @@
 
 mod domain;
 mod groups;
+mod http;
 mod peers;
 mod query;
 mod sample;
@@ -53,6 +54,7 @@ use terms::{NewTerm, terms};
 use verdict::{Side, priority};
 
 pub(crate) use groups::{is_placed, join_groups, set_member};
+pub(crate) use http::proxied_group;
 pub(crate) use peers::peer_networks;
 pub(crate) use terms::{family, listed_sets};
 
@@ -89,7 +91,8 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         true => Side::AfterLb,
         false => Side::BeforeLb,
     };
-    let denies = matches!(row.action.as_str(), "drop" | "reject");
+    let ticket = side.ticket(&row);
+    let denies = matches!(row.action.as_str(), "drop" | "reject") && ticket.is_none();
     let parsed = parse_match(&row.match_expression).map_err(|error| error.to_string());
     let named = parsed
         .as_ref()
@@ -144,6 +147,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         terms: Vec::new(),
         domain: named.map(|(domain, _)| Box::new(domain)),
         queries: filter.map(|(queries, _)| Box::new(queries)),
+        ticket,
         groups: Vec::new(),
         switches: Vec::new(),
     };
@@ -195,6 +199,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
             .iter()
             .all(|it| reader.is(cell::IsIdentified(*it)));
     register_with_sets(reader, acl, &read);
+    http::register(reader, &read);
     read.owners.shrink_to_fit();
     read.logical_forms.shrink_to_fit();
     read.terms.shrink_to_fit();

@@ -325,7 +325,7 @@ fn evaluate_invalid(add: &mut impl AddFlow, port: &SwitchPort) {
 }
 
 /// Returns the terms that apply to this port on its node, each with its ACL.
-fn terms_of(
+pub(super) fn terms_of(
     reader: &mut Reader<'_>,
     uuid: Uuid,
     port: &SwitchPort,

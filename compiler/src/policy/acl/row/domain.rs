@@ -23,7 +23,7 @@ pub(super) fn split(row: &AclRow, side: Side, matches: &Expr) -> Option<(Domain,
     };
     let labelled = is_labelled(&pattern);
     let has_form = side == Side::AfterLb
-        && row.action == "allow-related"
+        && (row.action == "allow-related" || side.ticket(row).is_some())
         && row.label == i64::from(pattern.label())
         && members.contains(&labelled);
     let servers = row.external_ids.get(SERVERS)?.split_whitespace();

@@ -7,6 +7,7 @@
 //! | `allow-stateless` | continues, and its connection is not committed |
 //! | `pass` | continues with the next tier |
 //! | `drop` | is marked as denied. The stage `stateful` drops it and blocks its connection |
+//! | `drop` with a ticket for HTTP rules | is allowed, and takes the detour through the proxy |
 //! | `reject` | the same, and the sender gets a TCP reset or an ICMP error |
 //!
 //! A *tier* is the ACLs with the same number in the column `tier`. A stage evaluates them in
@@ -17,11 +18,12 @@
 use std::sync::Arc;
 
 use weft_expr::{Action, Pipeline, PortSymbol, Replacement, Severity, Symbol, Verdict};
+use weft_schema::internal::http::{self, Direction};
 use weft_schema::internal::{AclRow, cilium};
 use weft_schema::keys;
 
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
-use crate::pipeline::register::mode;
+use crate::pipeline::register::{detour, mode};
 use crate::pipeline::stage::Stage;
 use crate::policy::acl::step::{Step, Tier};
 
@@ -55,6 +57,16 @@ impl Side {
             Side::Received => PortSymbol::Outport,
             _ => PortSymbol::Inport,
         }
+    }
+
+    /// Returns the ticket of an ACL with HTTP rules. On other sides than these two, it only drops.
+    pub(super) fn ticket(self, row: &AclRow) -> Option<(Direction, u32)> {
+        let direction = match self {
+            Side::Received => Direction::Ingress,
+            Side::AfterLb => Direction::Egress,
+            Side::BeforeLb | Side::Sent => return None,
+        };
+        Some((direction, http::ticket_of(row)?))
     }
 
     /// Returns the steps in which an ACL is evaluated, each with the actions for a matching packet.
@@ -104,12 +116,13 @@ fn verdict(row: &AclRow, side: Side, step: Step, drops_by_default: bool) -> Vec<
         Pipeline::Ingress => Stage::LsInStateful,
         Pipeline::Egress => Stage::LsOutStateful,
     });
+    let ticket = side.ticket(row).map(|(_, ticket)| ticket);
     let (verdict, actions) = match (row.action.as_str(), step.next_tier()) {
         ("drop", _) if is_marking(row, side) => {
             let filtered = vec![mode::bit(mode::FILTERED).set(1)];
             (Verdict::Pass, [filtered, step.enter(stage)].concat())
         }
-        ("drop", _) => (Verdict::Drop, denied),
+        ("drop", _) if ticket.is_none() => (Verdict::Drop, denied),
         ("reject", _) => (Verdict::Reject, [vec![reject(stage)], denied].concat()),
         ("pass", Some(next)) => (Verdict::Pass, next.enter(stage)),
         ("pass", None) if drops_by_default => (Verdict::Pass, denied),
@@ -129,7 +142,9 @@ fn verdict(row: &AclRow, side: Side, step: Step, drops_by_default: bool) -> Vec<
                 Side::Sent => Step::FIRST_TIER.enter(stage),
                 _ => vec![Action::next()],
             };
-            (Verdict::Allow, label.into_iter().chain(on).collect())
+            let proxied = ticket.map(|it| [mode::bit(mode::PROXIED).set(1), detour::set(it)]);
+            let actions = label.into_iter().chain(proxied.into_iter().flatten());
+            (Verdict::Allow, actions.chain(on).collect())
         }
     };
     let severity = row.severity.as_deref().and_then(Severity::from_name);
