@@ -116,10 +116,15 @@ rules:
     resources: [configmaps]
     resourceNames: [weft]
     verbs: [get, list, watch, patch]
-  # weft-controllers, and a weft-record-REPLICA for each replica. RBAC cannot limit "create", or name a prefix. admission.yaml does.
+  # weft-controllers, weft-http-rules, and a weft-record-REPLICA for each replica. RBAC cannot limit "create", or name a prefix. admission.yaml does.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, create, patch, delete]
+  # The number of the HTTP proxy's replicas. This subresource cannot change their pods.
+  - apiGroups: [apps]
+    resources: [deployments/scale]
+    resourceNames: [weft-proxy-ingress, weft-proxy-egress]
+    verbs: [get, patch]
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [list, watch, create, delete]

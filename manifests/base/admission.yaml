@@ -147,11 +147,11 @@ spec:
     - name: controller
       expression: request.userInfo.username == 'system:serviceaccount:weft-system:weft'
   validations:
-    - message: weft may write only the ConfigMaps weft, weft-controllers and weft-record-REPLICA
+    - message: weft may write only the ConfigMaps weft, weft-controllers, weft-http-rules and weft-record-REPLICA
       reason: Forbidden
       expression: >-
         request.name.startsWith('weft-record-')
-        || request.name == 'weft-controllers' && request.operation != 'DELETE'
+        || request.name in ['weft-controllers', 'weft-http-rules'] && request.operation != 'DELETE'
         || request.name == 'weft' && request.operation == 'UPDATE'
 ---
 apiVersion: admissionregistration.k8s.io/v1

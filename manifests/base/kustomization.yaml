@@ -10,11 +10,15 @@ resources:
   - controller.yaml
   - openvswitch.yaml
   - health.yaml
+  - proxy.yaml
   - setup.yaml
 configMapGenerator:
   # The name must never change. Helm would delete the previous ConfigMap, which running pods of Open vSwitch mount again after a reboot.
   - name: weft-underlay-6gk8h557d9
     files: [underlay.sh]
+    options: {disableNameSuffixHash: true}
+  - name: weft-proxy
+    files: [proxy.sh]
     options: {disableNameSuffixHash: true}
 # The namespace of everything that names none. "namespace: weft-system" would also move what belongs to another namespace.
 transformers:

@@ -30,6 +30,7 @@
 //! | BGPPeer, BGPAdvertisement, BFDProfile, Community | none; they decide the sessions and routes of the speaker |
 //! | EgressIP | a `Port_Group`, a `Logical_Router_Policy` for each family, and a `NAT` and an `HA_Chassis_Group` for each address |
 //! | NetworkPolicy, policies of administrators, and Cilium's | `ACL` `np:namespace/name:…` for each rule, `Port_Group` for each selector |
+//! | Pod of weft's HTTP proxy | a member of the `Port_Group` `weft_proxy_ingress` or `weft_proxy_egress`, and of `…_ready` |
 //! | policies of other networks | none, but a problem of each |
 //! | Pod of the old network, during a migration | `Logical_Switch_Port` `_old_namespace_pod`, and a route to its node's host |
 //! | Node, if hosts take part | `Logical_Switch_Port` `_join_node`, and a `Logical_Router_Static_Route` to it |
@@ -65,7 +66,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
-use weft_schema::internal::settings::{Features, SetupNeeds};
+use weft_schema::internal::settings::{Features, ProxyNeeds, SetupNeeds};
 
 use self::edge::bgp::Bgp;
 use self::edge::egress::Egress;
@@ -77,6 +78,7 @@ use self::objects::interner::Interner;
 use self::objects::object::namespace_of;
 use self::policies::Policies;
 use self::policies::cilium::Cilium;
+use self::policies::proxies::Replica;
 use self::problems::{Problems, Subject};
 use self::rows::Rows;
 use self::services::Services;
@@ -199,8 +201,8 @@ impl Index {
         })
     }
 
-    /// Sets the namespace that weft runs in, if it is not `weft-system`. MetalLB's objects count
-    /// there.
+    /// Sets the namespace that weft runs in, if it is not `weft-system`. MetalLB's objects and the
+    /// pods of the HTTP proxy count there.
     pub(crate) fn set_own_namespace(&mut self, namespace: &str) {
         namespace.clone_into(&mut self.own_namespace);
     }
@@ -261,6 +263,12 @@ impl Index {
             networks: self.external_networks(),
             has_bfd: self.bgp.has_bfd(),
         }
+    }
+
+    /// Brings the needs of the HTTP proxy up to date with the last translation. They must be the
+    /// same value at each call. Returns whether they have changed.
+    pub(crate) fn update_proxy_needs(&mut self, needs: &mut Option<ProxyNeeds>) -> bool {
+        self.policies.update_proxy_needs(needs)
     }
 
     /// Brings the table of BGP's routes up to date with the last translation. It must be the same
@@ -461,7 +469,8 @@ impl Index {
             return;
         }
         self.services.observe_pod(&id, &pod, &self.labels);
-        self.policies.observe_pod(&id, &pod);
+        let replica = Replica::of(&pod, &self.own_namespace, self.settings.records);
+        self.policies.observe_pod(&id, &pod, replica);
         // A pod that stays on the pod network that weft replaces gets no port.
         let removed = match self.migration.leaves_out(&id) {
             true => self.pods.remove(&id, &mut self.problems),

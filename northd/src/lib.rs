@@ -56,7 +56,7 @@ pub mod internal {
     pub use crate::kubernetes::kubelet::api_servers_of_kubelet;
     pub use crate::kubernetes::run::{Replica, run_replica};
     pub use crate::standalone::manifest::repository::read_manifests;
-    pub use crate::standalone::run::run_from_files;
+    pub use crate::standalone::run::{Outputs, run_from_files};
 
     /// Like [`Index::apply`](crate::index::Index::apply), for an object of any kind.
     pub fn apply(index: &mut crate::index::Index, object: Resource) {

@@ -8,6 +8,7 @@
 //!  hosts that do not answer ─▶ repair: condition of the Node, and a new Job
 //!  ConfigMap weft ─▶ Configuration: networks, for the controller and for node setup
 //!  Leases ─▶ Candidate: which replicas run, which one leads, and which one keeps each node
+//!  HTTP rules ─▶ proxy: ConfigMap weft-http-rules, and the replicas of the proxy's Deployments
 //!  ports without an interface ─▶ StrandedPods: restarts or reports the pods that run without a network
 //! ```
 //!
@@ -28,6 +29,7 @@ mod egress;
 mod events;
 pub mod lease;
 mod password;
+mod proxy;
 pub mod repair;
 pub mod request;
 pub mod setup;
@@ -43,6 +45,7 @@ pub mod internal {
     pub use crate::egress::{EgressHolders, write_egress_status};
     pub use crate::lease::overdue_replicas;
     pub use crate::password::read_password;
+    pub use crate::proxy::ProxyObjects;
     pub use crate::setup::{SetupReplica, run_setup_in};
     pub use crate::stranded::stranded_pods;
 }

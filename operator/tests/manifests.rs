@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use weft_schema::internal::http::Direction;
 use weft_schema::internal::kinds::KINDS;
 
 fn manifests() -> Vec<Value> {
@@ -23,7 +24,7 @@ fn pods(object: &Value) -> Option<&Value> {
 }
 
 #[test]
-fn only_containers_that_change_the_node_have_privileges() {
+fn only_containers_that_change_the_node_or_proxy_requests_have_privileges() {
     let mut found = BTreeSet::new();
     for object in manifests() {
         let Some(pod) = pods(&object) else { continue };
@@ -48,6 +49,8 @@ fn only_containers_that_change_the_node_have_privileges() {
     let expected = [
         r#""ovs-vswitchd": ["DAC_OVERRIDE","NET_ADMIN","NET_RAW"]"#,
         r#""ovsdb-server": ["DAC_OVERRIDE"]"#,
+        r#""prepare": privileged"#,
+        r#""proxy": ["NET_RAW"]"#,
         r#""restore": privileged"#,
         r#""setup": privileged"#,
     ];
@@ -108,6 +111,7 @@ fn the_controller_can_write_only_these_resources() {
         "weft-authorities secrets: create",
         "weft-system configmaps weft: patch",
         "weft-system configmaps: create,patch,delete",
+        "weft-system deployments/scale weft-proxy-ingress,weft-proxy-egress: patch",
         "weft-system jobs: create,delete",
         "weft-system leases: create,update,delete",
         "weft-system secrets weft-authorities: update,delete",
@@ -145,6 +149,24 @@ fn the_controller_and_the_clean_up_run_on_any_node_and_see_none_of_its_files() {
             }
         }
     }
+}
+
+#[test]
+fn the_proxies_differ_only_in_their_direction_and_leave_their_replicas_to_the_controller() {
+    let all = manifests();
+    let [ingress, egress] = Direction::ALL.map(|direction| {
+        let name = direction.proxy();
+        let is_own = |it: &&Value| it["kind"] == "Deployment" && it["metadata"]["name"] == name;
+        let deployment = all.iter().find(is_own).unwrap();
+        assert_eq!(deployment["spec"]["replicas"], Value::Null);
+        assert_eq!(pods(deployment).unwrap()["serviceAccountName"], name);
+        deployment.to_string()
+    });
+    assert_eq!(ingress.replace("ingress", "egress"), egress);
+    let is_role = |it: &&Value| it["kind"] == "Role" && it["metadata"]["name"] == "weft-proxy";
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"],
+        "resourceNames": ["weft-http-rules"], "verbs": ["get", "list", "watch"]});
+    assert_eq!(all.iter().find(is_role).unwrap()["rules"], json!([rule]));
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! weft without other replicas and without its ConfigMap: everything in one process, or northd
 //! alone.
 
+use std::path::PathBuf;
+
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
@@ -11,11 +13,13 @@ use weft_schema::internal::settings::Features;
 use crate::bgp::{self, Bgp};
 use crate::inspection::{Inspection, Parts};
 use crate::parts::{self, Northd};
+use crate::proxy;
 use crate::southbound::SouthboundConfig;
 use crate::tasks::Tasks;
 use crate::{Config, Error, Northbound, Source};
 
-/// Like [`run`](crate::run), with these features and a southbound view.
+/// Like [`run`](crate::run), with these features and a southbound view. Keeps the rules of the
+/// HTTP proxy in `rules_file`.
 ///
 /// # Errors
 /// A part cannot start, or failed.
@@ -23,6 +27,7 @@ pub async fn run_alone(
     config: Config,
     features: Features,
     view: SouthboundConfig,
+    rules_file: Option<PathBuf>,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
     // With files as the source, users may write rows too. With an API server only northd does.
@@ -57,6 +62,9 @@ pub async fn run_alone(
     // updated it.
     let (synchronized, is_synchronized) = watch::channel(false);
     let (problems, known_problems) = watch::channel(Vec::new());
+    let (needs, known_needs) = watch::channel(None);
+    tasks.spawn_background(proxy::report(known_needs.clone()));
+    tasks.spawn_background(proxy::write_file(rules_file, known_needs));
     let northd = Northd {
         index: config.index,
         northbound: database.connect(),
@@ -64,6 +72,7 @@ pub async fn run_alone(
         problems: Some(problems),
         inquiries: inspected.inquiries(),
         routes: bgp.routes,
+        proxy: needs,
     };
     let nodes = northd.start(&mut tasks, config.source, features).await?;
     let mut controller = config.sessions.controller(nodes, config.nodes_tls);
@@ -102,6 +111,7 @@ pub async fn run_northd_alone(
         problems: None,
         inquiries: Parts::default().inquiries(),
         routes,
+        proxy: watch::Sender::new(None),
     };
     northd.start(&mut tasks, source, features).await?;
     tasks.join().await

@@ -22,11 +22,11 @@ use weft_controller::internal::Southbound;
 use weft_controller::{Others, nodes::Nodes};
 use weft_northd::internal::{Replica, connect_with_limits};
 use weft_northd::kubernetes;
-use weft_operator::internal::{InForce, SetupReplica, run_setup_in};
+use weft_operator::internal::{InForce, ProxyObjects, SetupReplica, run_setup_in};
 use weft_operator::{Acknowledged, Candidate, Configuration, Settings, Trust};
 use weft_ovsdb::{Access, Passive};
 use weft_schema::host_ports;
-use weft_schema::internal::settings::SetupNeeds;
+use weft_schema::internal::settings::{Features, ProxyNeeds, SetupNeeds};
 use weft_stream::Tls;
 
 use crate::{
@@ -39,6 +39,7 @@ use crate::{
     membership::Membership,
     networks,
     parts::{self, Northd},
+    proxy,
     southbound::SouthboundConfig,
     tasks::{Tasks, publish},
     unattached, unreachable,
@@ -205,6 +206,7 @@ async fn run_parts(
         problems: Some(problems),
         inquiries: inspected.inquiries(),
         routes: bgp.routes,
+        proxy: cluster.start_proxy(&mut tasks, &in_force.features, leads.clone()),
     };
     let way = kubernetes::Way {
         api_server: config.api_server.clone(),
@@ -216,7 +218,7 @@ async fn run_parts(
         migrate_from: in_force.migrate_from,
         features: in_force.features,
         external: Some(external),
-        routes: None,
+        ..Replica::default()
     };
     let nodes = northd
         .start_from_kubernetes(&mut tasks, &way, replica, leads)
@@ -307,6 +309,22 @@ impl Cluster<'_> {
         // process connects to that one.
         let configuration = tokio::time::timeout(API_SERVER_TIMEOUT, configuration).await;
         configuration.map_err(|_| Error::NoConfiguration(API_SERVER_TIMEOUT))
+    }
+
+    /// Starts the tasks that configure the HTTP proxy and report its problems. Returns the sender
+    /// of their input.
+    fn start_proxy(
+        &self,
+        tasks: &mut Tasks,
+        features: &Features,
+        leads: watch::Receiver<bool>,
+    ) -> watch::Sender<Option<ProxyNeeds>> {
+        let (sender, needs) = watch::channel(None);
+        let (client, namespace) = (self.client.clone(), &self.config.namespace);
+        let objects = ProxyObjects::new(client, namespace, features.keeps_proxy);
+        tasks.spawn_background(objects.keep(needs.clone(), leads));
+        tasks.spawn_background(proxy::report(needs));
+        sender
     }
 
     /// Writes the controller's certificate, and returns it for sessions with nodes.

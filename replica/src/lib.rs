@@ -21,6 +21,7 @@
 //! - `unreachable`: Events for nodes that this replica keeps and cannot reach.
 //! - `unattached`: pods that run without a network, which the leader restarts or reports.
 //! - `bgp`: the speaker, with the routes of northd to the nodes that the controller knows alive.
+//! - `proxy`: the problems of the HTTP proxy, and the file with its rules.
 //! - `inspection`: queries of commands such as `weft trace`, and metrics.
 //! - `history`: keeps the record of connections in ConfigMaps, for the replicas that follow.
 //! - `southbound`: the server of the view for Neutron and `ovn-sbctl`.
@@ -50,6 +51,7 @@ mod membership;
 mod networks;
 mod northbound;
 mod parts;
+mod proxy;
 mod southbound;
 mod standby;
 mod tasks;
@@ -122,6 +124,7 @@ pub async fn run(config: Config, cancel: CancellationToken) -> Result<(), Error>
         config,
         Features::default(),
         SouthboundConfig::default(),
+        None,
         cancel,
     )
     .await

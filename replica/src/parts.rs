@@ -14,10 +14,10 @@ use weft_controller::{
     Controller, Status,
     nodes::{self, Keeper, NodeSpec, Nodes},
 };
-use weft_northd::internal::{Replica, RouteTable, run_replica};
+use weft_northd::internal::{Outputs, Replica, RouteTable, run_replica};
 use weft_northd::{allocation, index, inquiry::Inquiries, kubernetes};
 use weft_ovsdb::{Connection, Remote};
-use weft_schema::internal::settings::Features;
+use weft_schema::internal::settings::{Features, ProxyNeeds};
 use weft_stream::{OVSDB_PORT, Tls};
 
 use crate::{Error, Source, inspection::Parts, tasks::Tasks};
@@ -65,6 +65,8 @@ pub(crate) struct Northd {
     pub(crate) inquiries: Inquiries,
     /// The table in which northd keeps the sessions and routes of BGP.
     pub(crate) routes: watch::Sender<RouteTable>,
+    /// Receives the HTTP rules, and the state of their proxy.
+    pub(crate) proxy: watch::Sender<Option<ProxyNeeds>>,
 }
 
 impl Northd {
@@ -106,10 +108,14 @@ impl Northd {
             synchronized: self.synchronized,
             problems: self.problems,
         };
+        let outputs = Outputs {
+            routes: Some(self.routes),
+            proxy: Some(self.proxy),
+        };
         let northd = weft_northd::internal::run_from_files(
             config,
             features,
-            Some(self.routes),
+            outputs,
             self.northbound,
             names,
             self.inquiries,
@@ -142,6 +148,7 @@ impl Northd {
         };
         let replica = Replica {
             routes: Some(self.routes),
+            proxy: Some(self.proxy),
             ..replica
         };
         let northd = run_replica(

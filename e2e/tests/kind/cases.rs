@@ -14,6 +14,7 @@ mod flow_cache;
 mod guides;
 mod high_availability;
 mod hosts;
+mod http;
 mod install;
 mod life;
 mod machines;
@@ -130,6 +131,7 @@ const USUAL: &[Case] = cases![
     policies::a_network_policy_selects_who_reaches_a_pod,
     domain_names::a_pod_reaches_the_addresses_that_coredns_has_given_it,
     cilium::policies_of_cilium_are_reported_previewed_and_then_enforced,
+    http::an_http_rule_starts_the_proxy_and_limits_requests,
     hosts::hosts_reach_pods_and_services,
     hosts::hosts_receive_each_packet_once,
     hosts::outside_clients_reach_node_ports_host_ports_and_load_balancers,

@@ -28,6 +28,7 @@ pub(crate) fn write(cluster: &Cluster, folder: &Path) {
     keep("objects.txt", &objects);
     keep("events.txt", &events);
     keep("controller.log", &controller);
+    keep("proxy.log", &kubectl(&format!("{logs}proxy-ingress")));
     keep("controller-before.log", &before);
     keep("setup.log", &setup);
     keep(

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::Ipv4Net;
 use uuid::Uuid;
 use weft_expr::Mac;
+use weft_schema::internal::http::is_reserved;
 use weft_schema::{keys, nb::LogicalSwitch};
 
 use super::Request;
@@ -198,8 +199,9 @@ impl Pool {
         let from_port = (0u32..).map(|salt| {
             let hash = Uuid::new_v5(&port, &salt.to_be_bytes());
             let [a, b, c, d, e, ..] = *hash.as_bytes();
-            text([0x0e, a, b, c, d, e])
+            [0x0e, a, b, c, d, e]
         });
+        let from_port = from_port.filter(|it| !is_reserved(*it)).map(text);
         let mut candidates = from_address.into_iter().chain(from_port);
         let free = candidates.find(|mac| !self.macs.contains(mac));
         free.unwrap_or_default()

@@ -15,7 +15,8 @@
 //! first or last to give that name its number.
 //!
 //! Changes of policies, pods and nodes are only recorded when they arrive. [`Policies::translate`]
-//! then recomputes the affected rows, and [`Policies::take_rows`] hands them over.
+//! then finds the affected policies, and plans their HTTP rules (`http.rs`).
+//! [`Policies::draft_dirty`] recomputes their rows, and [`Policies::take_rows`] hands them over.
 //! `docs/reference/policies.md` describes the rows.
 //!
 //! The *flow budget* limits the OpenFlow flows that the NetworkPolicies of one namespace may need
@@ -31,10 +32,13 @@
 mod budget;
 pub(crate) mod bystanders;
 pub(crate) mod cilium;
+mod entry;
 mod groups;
+mod http;
 mod matches;
 mod named_ports;
 mod of_cluster;
+pub(crate) mod proxies;
 mod rules;
 mod spec;
 mod tenant;
@@ -46,14 +50,16 @@ use std::sync::Arc;
 use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use uuid::Uuid;
+use weft_schema::internal::settings::ProxyNeeds;
 use weft_schema::internal::staged;
 
 use self::budget::{Budget, NAMESPACE_FLOWS};
 use self::groups::{GroupKey, Groups, NamedPort};
+use self::http::Http;
 use self::named_ports::NamedPorts;
+use self::proxies::{Proxies, Replica};
 use self::spec::Spec;
 use super::cluster::Cluster;
-use super::objects::annotations::field;
 use super::objects::id::{NetworkId, PodId, PolicyApi, PolicyId, PolicyKind, PortId};
 use super::objects::object::{ClusterPolicy, Pod, namespace_of};
 use super::problems::{Problems, Subject};
@@ -68,7 +74,9 @@ pub(crate) struct Policies {
     groups: Groups,
     named_ports: NamedPorts,
     budget: Budget,
-    /// Pods with named ports that have changed since the last translation.
+    http: Http,
+    proxies: Proxies,
+    /// Pods whose named ports or exemption have changed since the last translation.
     changed_pods: BTreeSet<PodId>,
     /// Policies that need their ACLs recomputed. May contain duplicates.
     dirty: Vec<PolicyId>,
@@ -83,6 +91,7 @@ pub(crate) struct Policies {
 /// One policy, and the rows that were last computed for it.
 #[derive(Debug)]
 struct Entry {
+    /// Those that the policy has, followed by those that are planned for its HTTP rules.
     specs: Box<[Spec]>,
     /// Creation time, in seconds since the Unix epoch. 0 if the object has none, as in a file.
     created: i64,
@@ -100,6 +109,10 @@ struct Entry {
     groups: Box<[(GroupKey, Vec<Uuid>)]>,
     acls: Box<[Uuid]>,
 }
+
+/// The policies that need other ACLs for HTTP rules, with the specs of these.
+#[must_use]
+pub(crate) struct PlannedSpecs(Vec<(PolicyId, Vec<Spec>)>);
 
 /// The parts of a policy's metadata that affect its rows.
 #[derive(Clone, Debug)]
@@ -160,93 +173,6 @@ impl Policies {
         );
     }
 
-    /// Stores a parsed policy, and marks it dirty if it has changed. It inherits the lists of rows
-    /// from its previous version, so that [`Policies::draft`] can delete those that are obsolete.
-    fn put(
-        &mut self,
-        id: PolicyId,
-        marks: &Marks,
-        (specs, mut problems): (Vec<Spec>, Vec<Diagnostic>),
-        labels: &mut Labels,
-    ) {
-        let (annotation, created) = (marks.staging.as_deref(), marks.created);
-        let is_staged = annotation.is_some_and(|it| it == "true");
-        if let Some(value) = annotation.filter(|it| !is_staged && *it != "false") {
-            let message = format!(
-                "\"{value}\" is unknown, so the policy is enforced; write \"true\" or \"false\""
-            );
-            problems.push(Diagnostic::new(
-                id.reference(),
-                field(staged::ANNOTATION),
-                message,
-            ));
-        }
-        if let Some(entry) = self.entries.get_mut(&id)
-            && (&*entry.specs, entry.created, entry.is_staged) == (&*specs, created, is_staged)
-        {
-            if entry.problems != problems {
-                entry.problems = problems;
-                self.dirty.push(id);
-            }
-            return;
-        }
-        let selectors = BTreeSet::from_iter(specs.iter().flat_map(Spec::selectors));
-        let selectors = selectors
-            .into_iter()
-            .map(|it| (it.clone(), labels.select(it)));
-        let selectors = Selectors(selectors.collect());
-        let (groups, acls) = match self.entries.remove(&id) {
-            Some(before) => {
-                self.budget.replace(&id.namespace, before.flows, 0);
-                self.release(&id, before.selectors, labels);
-                (before.groups, before.acls)
-            }
-            None => Default::default(),
-        };
-        for selector in specs.iter().flat_map(Spec::named_port_selectors) {
-            if let Some(selector) = selectors.get(&selector) {
-                self.named_ports.add(*selector, &id, (labels, &self.groups));
-            }
-        }
-        let mut entry = Entry {
-            flows: 0,
-            created,
-            is_staged,
-            fits: true,
-            specs: specs.into(),
-            problems,
-            selectors,
-            groups,
-            acls,
-        };
-        entry.flows = entry.estimate(&id.namespace, &self.named_ports);
-        self.budget.replace(&id.namespace, 0, entry.flows);
-        self.entries.insert(id.clone(), Box::new(entry));
-        self.dirty.push(id);
-    }
-
-    /// Removes a policy with its ACLs, its problems, and the groups that no other policy uses.
-    pub(crate) fn remove(&mut self, id: &PolicyId, labels: &mut Labels, problems: &mut Problems) {
-        let Some(entry) = self.entries.remove(id) else {
-            return;
-        };
-        self.groups
-            .replace(&entry.groups.into_iter().collect(), &BTreeMap::new());
-        self.budget.replace(&id.namespace, entry.flows, 0);
-        let gone = entry.acls.into_iter().map(|acl| (acl, None));
-        self.changed.extend(gone);
-        self.release(id, entry.selectors, labels);
-        problems.set(Subject::Policy(id.clone()), Vec::new());
-    }
-
-    /// Unregisters the selectors of a policy that is removed or replaced.
-    fn release(&mut self, id: &PolicyId, selectors: Selectors, labels: &mut Labels) {
-        for (_, selector) in selectors.0 {
-            self.named_ports.remove(selector, id);
-            labels.release(selector);
-        }
-    }
-
     /// Names of all policies.
     pub(crate) fn names(&self) -> impl Iterator<Item = &PolicyId> {
         self.entries.keys()
@@ -262,15 +188,19 @@ impl Policies {
         ports.filter_map(|it| Some((&*it.name, it.protocol, *it.numbers.first()?)))
     }
 
-    /// Records the named ports of a new or changed pod.
-    pub(crate) fn observe_pod(&mut self, id: &PodId, pod: &Pod) {
-        if self.groups.set_ports(id, &NamedPort::of(pod)) {
+    /// Records the named ports of a new or changed pod, and whether it belongs to the HTTP proxy.
+    pub(crate) fn observe_pod(&mut self, id: &PodId, pod: &Pod, replica: Option<Replica>) {
+        self.proxies.observe(id, replica);
+        let has_other_role = self.groups.set_exempt(id, replica.is_some());
+        if self.groups.set_ports(id, &NamedPort::of(pod)) || has_other_role {
             self.changed_pods.insert(id.clone());
         }
     }
 
-    /// Forgets the named ports of a deleted pod.
+    /// Forgets a deleted pod.
     pub(crate) fn forget_pod(&mut self, id: &PodId) {
+        self.proxies.observe(id, None);
+        self.groups.set_exempt(id, false);
         self.groups.set_ports(id, &[]);
     }
 
@@ -293,7 +223,8 @@ impl Policies {
         self.dirty.extend(affected.map(|(id, _)| id.clone()));
     }
 
-    /// Recomputes the groups and ACLs that recorded changes affect.
+    /// Updates the groups that recorded changes affect, and marks the affected policies dirty.
+    /// Returns the argument for [`Policies::store_planned`].
     ///
     /// `selected` has, for each selector, the pods that it has started or stopped matching.
     /// `networks` and `ports` have the networks and the pods' ports that may have changed.
@@ -304,31 +235,8 @@ impl Policies {
         ports: &BTreeSet<PortId>,
         cluster: &Cluster<'_>,
         problems: &mut Problems,
-    ) {
-        if !networks.is_empty() {
-            let routers: BTreeSet<Arc<str>> = cluster.networks.routers().cloned().collect();
-            if routers != self.routers {
-                self.routers = routers;
-                let ids = self.entries.keys();
-                let of_cluster = ids.filter(|id| id.namespace.is_empty());
-                self.dirty.extend(of_cluster.cloned());
-            }
-        }
-        if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
-            self.mark_dirty(Spec::names_networks);
-        } else if !networks.is_empty()
-            && cluster.settings.features.enforces_cilium
-            && !cluster.settings.has_hosts()
-        {
-            // Without hosts, ACLs list the networks of pods in place of a class.
-            self.mark_dirty(Spec::names_classes);
-        }
-        for network in networks {
-            if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
-                let policies = self.entries.range(PolicyId::all_in(namespace));
-                self.dirty.extend(policies.map(|(id, _)| id.clone()));
-            }
-        }
+    ) -> PlannedSpecs {
+        self.mark_networks_dirty(networks, cluster);
         let labels = cluster.labels;
         let changed_pods = std::mem::take(&mut self.changed_pods);
         let changed_pods = changed_pods.iter().flat_map(|pod| {
@@ -360,10 +268,46 @@ impl Policies {
         for namespace in self.budget.take_dirty() {
             self.admit(&namespace);
         }
+        self.changed.extend(self.proxies.translate(cluster));
+        PlannedSpecs((self.http).translate(&self.entries, &self.routers, cluster, problems))
+    }
+
+    /// Recomputes the ACLs of the dirty policies, and the members of their new groups.
+    pub(crate) fn draft_dirty(&mut self, cluster: &Cluster<'_>, problems: &mut Problems) {
         for id in BTreeSet::from_iter(std::mem::take(&mut self.dirty)) {
             self.draft(&id, cluster, problems);
         }
         self.groups.fill(cluster);
+    }
+
+    /// Marks the policies dirty whose ACLs depend on these networks or on their routers.
+    fn mark_networks_dirty(&mut self, networks: &BTreeSet<NetworkId>, cluster: &Cluster<'_>) {
+        if !networks.is_empty() {
+            let routers: BTreeSet<Arc<str>> = cluster.networks.routers().cloned().collect();
+            if routers != self.routers {
+                self.routers = routers;
+                let ids = self.entries.keys();
+                let of_cluster = ids.filter(|id| id.namespace.is_empty());
+                self.dirty.extend(of_cluster.cloned());
+                self.http.mark_dirty("");
+            }
+        }
+        if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
+            self.mark_dirty(Spec::names_networks);
+        } else if !networks.is_empty()
+            && cluster.settings.features.enforces_cilium
+            && !cluster.settings.has_hosts()
+        {
+            // Without hosts, ACLs list the networks of pods in place of a class.
+            self.mark_dirty(Spec::names_classes);
+        }
+        for network in networks {
+            if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
+                let policies = self.entries.range(PolicyId::all_in(namespace));
+                self.dirty.extend(policies.map(|(id, _)| id.clone()));
+                self.http.mark_dirty(namespace);
+            }
+        }
     }
 
     /// Estimates a policy again and marks it dirty, after the numbers of named ports have changed.
@@ -372,6 +316,9 @@ impl Policies {
             let flows = entry.estimate(&id.namespace, &self.named_ports);
             let before = std::mem::replace(&mut entry.flows, flows);
             self.budget.replace(&id.namespace, before, flows);
+            if before != flows {
+                self.http.mark_dirty(&id.namespace);
+            }
             self.dirty.push(id);
         }
     }
@@ -409,7 +356,7 @@ impl Policies {
             );
             found.insert(0, Diagnostic::new(id.reference(), "spec", message));
         }
-        if self.dns.is_empty() && entry.specs.iter().any(Spec::names_domains) {
+        if self.dns.is_empty() && entry.written().iter().any(Spec::names_domains) {
             let names = match id.kind {
                 PolicyApi::Kubernetes(_) => "domainNames",
                 PolicyApi::Cilium => "toFQDNs",
@@ -456,6 +403,18 @@ impl Policies {
         let mut rows = std::mem::take(&mut self.changed);
         rows.extend(self.groups.take_rows(labels));
         rows
+    }
+
+    /// Brings the needs of the HTTP proxy up to date with the last translation. They must be the
+    /// same value at each call. Returns whether they have changed.
+    pub(crate) fn update_proxy_needs(&mut self, needs: &mut Option<ProxyNeeds>) -> bool {
+        let mut now = needs.clone().unwrap_or_default();
+        if self.http.take_changed() || needs.is_none() {
+            let (document, directions) = self.http.document();
+            (now.document, now.with_rules) = (document.to_json().into(), directions);
+        }
+        now.ready = self.proxies.ready();
+        needs.replace(now) != *needs
     }
 }
 

@@ -38,6 +38,8 @@ pub(crate) enum Subject {
     /// The Service of the cluster's DNS, as tenants need it.
     Dns,
     Policy(PolicyId),
+    /// The HTTP rules of a policy, beside those of other policies.
+    Requests(PolicyId),
     /// A CiliumCIDRGroup.
     CidrGroup(Arc<str>),
     /// A virtual machine, by the pod that stands for it.

@@ -137,13 +137,16 @@ impl Index {
         if self.egress.translate(&nodes, pods, &cluster, outputs) {
             touched.routers.insert(Arc::clone(&self.settings.router));
         }
-        self.policies.translate(
+        let planned = self.policies.translate(
             &selected,
             &networks.networks,
             &touched.ports,
             &cluster,
             &mut self.problems,
         );
+        self.policies.store_planned(planned, &mut self.labels);
+        let cluster = cluster!(self);
+        self.policies.draft_dirty(&cluster, &mut self.problems);
         let statuses = cluster.report_selections(&touched.ports, &mut self.problems);
         notes.extend(self.machines.redirect(statuses));
         touched

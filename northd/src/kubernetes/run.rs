@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
 use weft_schema::internal::kinds::Kind;
-use weft_schema::internal::settings::{Features, SetupNeeds};
+use weft_schema::internal::settings::{Features, ProxyNeeds, SetupNeeds};
 use weft_untrusted::ProblemQueue;
 
 use super::catch_up::{CatchUp, Progress};
@@ -115,6 +115,8 @@ pub struct Replica {
     pub external: Option<watch::Sender<Option<SetupNeeds>>>,
     /// The table in which northd keeps the sessions and routes of BGP.
     pub routes: Option<watch::Sender<RouteTable>>,
+    /// Receives the HTTP rules whenever they change. It has `None` until all objects are read.
+    pub proxy: Option<watch::Sender<Option<ProxyNeeds>>>,
 }
 
 /// Like [`run_kubernetes_with`], as a part of this replica.
@@ -163,6 +165,7 @@ pub async fn run_replica(
         features,
         external: replica.external,
         routes: replica.routes,
+        proxy: replica.proxy,
         notes: Notes::new(client.clone(), events.clone()),
         keeper,
         nodes: config.nodes,
@@ -205,6 +208,7 @@ struct Task {
     /// [`Replica::external`].
     external: Option<watch::Sender<Option<SetupNeeds>>>,
     routes: Option<watch::Sender<RouteTable>>,
+    proxy: Option<watch::Sender<Option<ProxyNeeds>>>,
     notes: Notes,
     keeper: Keeper,
     nodes: Option<watch::Sender<BTreeMap<Arc<str>, Vec<IpAddr>>>>,
@@ -356,8 +360,8 @@ impl Task {
         }
     }
 
-    /// Translates the pending changes, and passes on the results: rows, notes, problems, nodes and
-    /// routes.
+    /// Translates the pending changes, and passes on the results: rows, notes, problems, nodes,
+    /// routes and HTTP rules.
     fn translate(&mut self) {
         let translation = self.index.step();
         let rows = translation.changes.len();
@@ -401,6 +405,9 @@ impl Task {
         }
         if let Some(sender) = &self.routes {
             sender.send_if_modified(|table| self.index.update_routes(table));
+        }
+        if let Some(sender) = &self.proxy {
+            sender.send_if_modified(|needs| self.index.update_proxy_needs(needs));
         }
     }
 }

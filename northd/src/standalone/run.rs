@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_files::{FolderWatch, Writers};
 use weft_ovsdb::Connection;
-use weft_schema::internal::settings::Features;
+use weft_schema::internal::settings::{Features, ProxyNeeds};
 use weft_stream::LogLimit;
 use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
@@ -83,19 +83,27 @@ pub async fn run_standalone_with(
     inquiries: Inquiries,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
-    let features = Features::default();
-    run_from_files(config, features, None, nb, nodes, inquiries, cancel).await
+    let (features, outputs) = (Features::default(), Outputs::default());
+    run_from_files(config, features, outputs, nb, nodes, inquiries, cancel).await
 }
 
-/// Like [`run_standalone_with`], with these features. Keeps the sessions and routes of BGP in
-/// `routes`.
+/// The values that northd keeps up to date besides rows.
+#[derive(Clone, Debug, Default)]
+pub struct Outputs {
+    /// The sessions and routes of BGP.
+    pub routes: Option<watch::Sender<RouteTable>>,
+    /// The HTTP rules. It has `None` until the manifests are read.
+    pub proxy: Option<watch::Sender<Option<ProxyNeeds>>>,
+}
+
+/// Like [`run_standalone_with`], with these features and further outputs.
 ///
 /// # Errors
 /// See [`run_standalone`].
 pub async fn run_from_files(
     config: Config,
     features: Features,
-    routes: Option<watch::Sender<RouteTable>>,
+    outputs: Outputs,
     nb: Connection,
     nodes: watch::Receiver<Vec<String>>,
     inquiries: Inquiries,
@@ -124,7 +132,7 @@ pub async fn run_from_files(
         is_restored: false,
         is_stale: true,
         nodes,
-        routes,
+        outputs,
     };
     tokio::select! {
         () = cancel.cancelled() => Ok(()),
@@ -139,7 +147,7 @@ struct Task {
     manifests: Manifests,
     placement: Placement,
     index: Index,
-    routes: Option<watch::Sender<RouteTable>>,
+    outputs: Outputs,
     keeper: Keeper,
     problems: ProblemQueue<Diagnostic>,
     problem_lines: Option<watch::Sender<Vec<String>>>,
@@ -246,8 +254,11 @@ impl Task {
         }
         let changed = translation.changes.iter().map(|change| change.uuid);
         self.keeper.northbound.mark_dirty(changed);
-        if let Some(sender) = &self.routes {
+        if let Some(sender) = &self.outputs.routes {
             sender.send_if_modified(|table| self.index.update_routes(table));
+        }
+        if let Some(sender) = &self.outputs.proxy {
+            sender.send_if_modified(|needs| self.index.update_proxy_needs(needs));
         }
         for mut problem in self.index.diagnostics() {
             let file = problem.object.as_deref().and_then(|it| files.get(it));

@@ -42,7 +42,7 @@ pub(crate) fn policies_of_cilium_are_reported_previewed_and_then_enforced(
         "check",
         &[
             "only reports 1 Cilium",
-            "specs[0].ingress[1].toPorts[0].rules.http",
+            "specs[0].ingress[1].toPorts[0].serverNames",
         ],
     )?;
     let preview = "preview --no-record --set ciliumPolicies=enforce";
@@ -53,10 +53,10 @@ pub(crate) fn policies_of_cilium_are_reported_previewed_and_then_enforced(
 
     configure(cluster, "ciliumPolicies", "enforce")?;
     reaches(false)?;
-    prints("status", &["weft does not filter HTTP requests"])?;
+    prints("status", &["weft reads no TLS"])?;
     eventually(|| {
         let events = cluster.kubectl("events -n shop --for ciliumnetworkpolicy/web")?;
-        ensure!(events.contains("toPorts[0].rules.http"), "{events}");
+        ensure!(events.contains("toPorts[0].serverNames"), "{events}");
         Ok(())
     })?;
     let (from, to) = (&client.pod, &server.pod);
@@ -87,5 +87,5 @@ specs:
     ingress:
       - fromEndpoints: [{matchLabels: {client: 'yes', io.cilium.k8s.policy.serviceaccount: default}}]
       - fromCIDRSet: [{cidrGroupRef: partners}]
-        toPorts: [{ports: [{port: '8080', protocol: TCP}], rules: {http: [{method: GET}]}}]
+        toPorts: [{ports: [{port: '8080', protocol: TCP}], serverNames: [shop.example]}]
 ";

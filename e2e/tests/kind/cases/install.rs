@@ -91,6 +91,10 @@ pub(crate) fn removal_leaves_nothing_on_the_nodes(cluster: &Cluster) -> Result<(
 pub(crate) fn remove(cluster: &Cluster, weft: &str, uninstall: &str) -> Result<()> {
     cluster.wait("wait --for=condition=Ready nodes --all")?;
     // The steps of docs/guide/installation.md.
+    let proxies = "deployment weft-proxy-ingress weft-proxy-egress";
+    cluster.wait(&format!(
+        "delete -n weft-system --cascade=foreground {proxies}"
+    ))?;
     cluster.kubectl("delete -n weft-system deployment/weft cronjob/weft-setup")?;
     cluster.kubectl(&format!("apply {uninstall}"))?;
     cluster.wait("rollout status -n weft-system daemonset/weft-uninstall")?;

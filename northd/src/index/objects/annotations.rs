@@ -26,6 +26,8 @@
 
 use std::net::IpAddr;
 
+use weft_schema::internal::http::is_reserved;
+
 /// Prefix of weft's annotations.
 pub const PREFIX: &str = "weft.dev/";
 
@@ -103,6 +105,12 @@ pub(crate) fn is_derived(mac: &str) -> bool {
     mac.starts_with("0a:57:") || mac.starts_with("0a:58:")
 }
 
+/// Returns whether a MAC address is reserved for the packets to and from the HTTP proxy.
+pub(crate) fn is_of_proxy(mac: &str) -> bool {
+    mac.parse()
+        .is_ok_and(|it: weft_expr::Mac| is_reserved(it.0))
+}
+
 /// Reads [`MAC`].
 pub(crate) fn mac(text: &str) -> Result<String, String> {
     let refuse = |why: &str| {
@@ -117,6 +125,7 @@ pub(crate) fn mac(text: &str) -> Result<String, String> {
         Some([0, 0, 0, 0, 0, 0]) => refuse("is not a host's MAC address"),
         Some([first, _, _, _, _, _]) if first & 1 == 1 => refuse("is a multicast MAC address"),
         Some([0x0a, 0x57 | 0x58, ..]) => refuse("is in the range that weft derives from addresses"),
+        Some(mac) if is_reserved(mac) => refuse("is in the range of weft's HTTP proxy"),
         Some([_, _, _, _, _, _]) => Ok(text.trim().to_ascii_lowercase()),
         _ => refuse("is not a MAC address"),
     }

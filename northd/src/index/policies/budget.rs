@@ -54,7 +54,8 @@ impl Entry {
     /// occur in pods of `namespace`.
     pub(super) fn estimate(&self, namespace: &str, named_ports: &NamedPorts) -> usize {
         let each = |spec| self.estimate_part(spec, namespace, named_ports);
-        self.specs.iter().map(each).fold(0, usize::saturating_add)
+        let written = self.written().iter();
+        written.map(each).fold(0, usize::saturating_add)
     }
 
     fn estimate_part(&self, spec: &Spec, namespace: &str, named_ports: &NamedPorts) -> usize {

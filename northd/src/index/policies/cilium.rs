@@ -13,6 +13,7 @@
 //! Invariant: a part that weft does not understand or serve is reported, and fails closed.
 
 mod cidr_group;
+mod http;
 mod peers;
 mod ports;
 mod read;

@@ -7,7 +7,8 @@
 //!
 //! Policies that need the same group share it, and it is deleted with its last user.
 //! [`Groups::fill`] computes the members of a new group once. After that, [`Groups::update`] adds
-//! or removes one pod at a time.
+//! or removes one pod at a time. The pods of weft's HTTP proxy are in no group, so that no policy
+//! applies to them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -135,6 +136,8 @@ pub(super) struct Groups {
     /// The named ports of each pod that has any.
     ports: HashMap<PodId, Arc<[NamedPort]>>,
     lists: Interner<[NamedPort]>,
+    /// Pods that belong to no group.
+    exempt: BTreeSet<PodId>,
     /// New groups, for which [`Groups::fill`] has not computed the members yet.
     unfilled: BTreeSet<GroupKey>,
     changed: BTreeSet<GroupKey>,
@@ -164,6 +167,14 @@ impl Groups {
             false => self.ports.insert(pod.clone(), self.lists.share(ports)),
         };
         before.as_deref().unwrap_or_default() != ports
+    }
+
+    /// Sets whether a pod stays out of all groups. Returns whether that has changed.
+    pub(super) fn set_exempt(&mut self, pod: &PodId, is_exempt: bool) -> bool {
+        match is_exempt {
+            true => self.exempt.insert(pod.clone()),
+            false => self.exempt.remove(pod),
+        }
     }
 
     /// Returns the named ports of a pod. They are empty for an unknown pod.
@@ -219,7 +230,8 @@ impl Groups {
             port: None,
             within: None,
         };
-        let is_selected = cluster.labels.selectors_of(pod).contains(&selector);
+        let is_selected =
+            cluster.labels.selectors_of(pod).contains(&selector) && !self.exempt.contains(pod);
         let groups = self.entries.range_mut(first..);
         for (key, group) in groups.take_while(|(key, _)| key.selector == selector) {
             if self.unfilled.contains(key) {
@@ -245,6 +257,7 @@ impl Groups {
     pub(super) fn fill(&mut self, cluster: &Cluster<'_>) {
         for key in std::mem::take(&mut self.unfilled) {
             let pods = cluster.labels.members(key.selector).into_iter();
+            let pods = pods.filter(|pod| !self.exempt.contains(pod));
             let ports = pods.filter(|pod| has_port(&self.ports, pod, &key));
             let ports = ports.flat_map(|pod| ports_in(&pod, &key, cluster));
             let members = ports.flatten().collect();

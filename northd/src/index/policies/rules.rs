@@ -17,6 +17,7 @@
 //! | cluster-wide, before NetworkPolicies | 1 | 30,000 − 25 × the policy's `priority` − step |
 //! | NetworkPolicies | 2 | 1001 for what they allow, 1000 for everything else |
 //! | Cilium's | 2 | 1003 for denials, 1001 for what they allow, 901 to 903 for refused rules and DNS names |
+//! | Cilium's HTTP rules | 2 | 903 + the number of rules that overlap, or 1002 if they allow every request |
 //! | cluster-wide baseline, after NetworkPolicies | 3 | as in tier 1 |
 //! | isolation by Cilium's | 3 | 1000 |
 //!
@@ -30,12 +31,14 @@
 //! Each [domain name](domain_name) of a rule has an ACL of its own. `matches.rs` builds the
 //! conditions on peers and ports.
 
+mod cilium;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use weft_expr::{Expr, PortSymbol, Predicate, Symbol};
-use weft_schema::internal::cilium::{self, Class};
+use weft_schema::internal::cilium::{Class, REFUSED, RULE};
 use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::internal::{AclRow, Text, TextMap};
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
@@ -94,6 +97,8 @@ pub(super) fn draft(
                 selector,
                 named_ports,
                 dns,
+                is_staged: entry.is_staged,
+                narrowing: Narrowing::default(),
                 acls: &mut acls,
             };
             drafting.all(spec.rank, rules, entry.fits);
@@ -109,7 +114,18 @@ struct Drafting<'a, 'c> {
     selector: SelectorId,
     named_ports: &'a NamedPorts,
     dns: &'a [IpAddr],
+    is_staged: bool,
+    narrowing: Narrowing,
     acls: &'a mut Vec<Acl>,
+}
+
+/// Limits for the ACLs of the current rule, beyond its peers and ports.
+#[derive(Default)]
+struct Narrowing {
+    /// A further condition of each match.
+    condition: Option<Expr>,
+    /// The first and the last number that a named port may have.
+    numbers: Option<(u16, u16)>,
 }
 
 impl Drafting<'_, '_> {
@@ -142,55 +158,6 @@ impl Drafting<'_, '_> {
                     self.isolate(&list, ISOLATION, BASELINE);
                 }
                 self.of_cilium(&list, rules, fits);
-            }
-        }
-    }
-
-    /// Adds the rules of one of Cilium's policies. `list` is the path of those that allow.
-    fn of_cilium(&mut self, list: &str, rules: &[Rule], fits: bool) {
-        let mut closed = BTreeSet::new();
-        for (number, rule) in rules.iter().enumerate() {
-            let (action, at) = (rule.action, rule.position);
-            if fits && !rule.queries.is_empty() {
-                self.filter(&format!("{list}[{at}]:dns{number}"), rule);
-                continue;
-            }
-            let (name, priority) = match action {
-                Action::Deny => (format!("{list}Deny[{at}]"), DENIAL),
-                Action::Refuse => (format!("{list}[{at}]:refused"), cilium::REFUSED),
-                Action::Allow | Action::Pass => (format!("{list}[{at}]"), ALLOWED.priority),
-            };
-            let verdict = Verdict {
-                action,
-                priority,
-                ..ALLOWED
-            };
-            if fits {
-                self.rule(&name, rule, verdict);
-            } else if action != Action::Allow && closed.insert(action) {
-                self.rule(&name, &Rule::default(), verdict);
-            }
-        }
-    }
-
-    /// Adds the ACLs of a rule that allows only some [DNS queries](cilium::QUERIES).
-    fn filter(&mut self, name: &str, rule: &Rule) {
-        let patterns = joined(&rule.queries, " ");
-        let allowed = format!(" && udp && {}", Symbol::Reg9.is(cilium::ticket(&patterns)));
-        for (suffix, action, priority, more) in [
-            (":mark", Action::Refuse, OTHER_QUERIES, " && udp"),
-            ("", Action::Allow, QUERIES, &allowed),
-        ] {
-            let first = self.acls.len();
-            let verdict = Verdict {
-                action,
-                priority,
-                ..ALLOWED
-            };
-            self.rule(&[name, suffix].concat(), rule, verdict);
-            for Acl { row, .. } in self.acls.iter_mut().skip(first) {
-                row.match_expression = [&row.match_expression, more].concat().into();
-                row.external_ids.insert(cilium::QUERIES, patterns.clone());
             }
         }
     }
@@ -294,7 +261,7 @@ impl Drafting<'_, '_> {
         let with = |port: &NamedPort| format!("{name}:{port}");
         if self.place.direction == Direction::Ingress {
             for port in numbers(self.selector) {
-                let ports = ports_match(&port.ranges());
+                let ports = self.numbers_match(&port);
                 let (name, applies_to) = (with(&port), self.place.group(self.selector, Some(port)));
                 self.add_for_peers(applies_to, &name, peers, ports, None, verdict);
             }
@@ -308,7 +275,7 @@ impl Drafting<'_, '_> {
         });
         for (at, (peer, selector)) in peers.collect::<Vec<_>>().into_iter().enumerate() {
             for port in numbers(selector) {
-                let ports = ports_match(&port.ranges());
+                let ports = self.numbers_match(&port);
                 let (name, applies_to) = (with(&port), self.place.group(self.selector, None));
                 let (name, peers) = (format!("{name}:{at}"), std::slice::from_ref(peer));
                 self.add_for_peers(applies_to, &name, Some(peers), ports, Some(&port), verdict);
@@ -334,7 +301,10 @@ impl Drafting<'_, '_> {
             };
             for port in self.named_ports.numbers(all, port) {
                 let name = format!("{name}:{port}:{}", family.name);
-                let ports = ports_match(&port.ranges());
+                let ports = self.numbers_match(&port);
+                if self.excludes(&ports) {
+                    continue;
+                }
                 let receivers = GroupKey {
                     within: Some(Arc::clone(&blocks)),
                     ..self.place.group(all, Some(port))
@@ -345,6 +315,19 @@ impl Drafting<'_, '_> {
                 self.add(applies_to, vec![receivers], &name, matches, verdict);
             }
         }
+    }
+
+    /// Returns the match for the numbers of a named port. It is false if none of them counts.
+    fn numbers_match(&self, port: &NamedPort) -> Expr {
+        let (first, last) = self.narrowing.numbers.unwrap_or((0, u16::MAX));
+        let numbers = port.numbers.range(first..=last);
+        let ranges = numbers.map(|number| Port::Range(port.protocol, *number, *number));
+        ports_match(&Vec::from_iter(ranges))
+    }
+
+    /// Returns whether the narrowing has left no number in a match of ports.
+    fn excludes(&self, ports: &Expr) -> bool {
+        self.narrowing.numbers.is_some() && *ports == Expr::False
     }
 
     /// Adds an ACL for packets that match `peers` and `ports`. `None` for `peers` is any address.
@@ -363,7 +346,7 @@ impl Drafting<'_, '_> {
         let peers = peers.map_or(Expr::True, |peers| {
             self.place.peers_match(peers, port, &mut peer_groups)
         });
-        if peers != Expr::False {
+        if peers != Expr::False && !self.excludes(&ports) {
             self.add(applies_to, peer_groups, name, peers & ports, verdict);
         }
     }
@@ -379,26 +362,23 @@ impl Drafting<'_, '_> {
         matches: Expr,
         verdict: Verdict,
     ) {
+        let matches = match &self.narrowing.condition {
+            Some(condition) => matches & condition.clone(),
+            None => matches,
+        };
         let (port, way, direction) = match self.place.direction {
             Direction::Ingress => (PortSymbol::Outport, "in", "to-lport"),
             Direction::Egress => (PortSymbol::Inport, "out", "from-lport"),
         };
         let group = name_of(&applies_to, self.place.cluster.labels);
         let (namespace, name) = (&self.id.namespace, &self.id.name);
-        let policy = match self.id.kind {
-            PolicyApi::Kubernetes(PolicyKind::Network) => ["np:", namespace, "/", name].concat(),
-            PolicyApi::Kubernetes(PolicyKind::Cluster) => format!("cnp:{name}"),
-            PolicyApi::Kubernetes(PolicyKind::Admin) => format!("anp:{name}"),
-            PolicyApi::Kubernetes(PolicyKind::Baseline) => format!("banp:{name}"),
-            PolicyApi::Cilium if namespace.is_empty() => format!("ccnp:{name}"),
-            PolicyApi::Cilium => ["cilium:", namespace, "/", name].concat(),
-        };
+        let policy = self.id.prefix_of_acls();
         let mut ids = vec![(keys::POLICY, [self.id.kind_name(), name].join("/").into())];
         if !namespace.is_empty() {
             ids.push((keys::NAMESPACE, Arc::clone(namespace)));
         }
         let rule = if self.id.kind == PolicyApi::Cilium {
-            ids.extend(number.split(':').next().map(|it| (cilium::RULE, it.into())));
+            ids.extend(number.split(':').next().map(|it| (RULE, it.into())));
             [":", number].concat()
         } else {
             [":", way, number].concat()
@@ -428,12 +408,18 @@ impl Drafting<'_, '_> {
     }
 }
 
-impl NamedPort {
-    /// Returns each number as a range of one port.
-    fn ranges(&self) -> Vec<Port> {
-        let numbers = self.numbers.iter();
-        let ranges = numbers.map(|number| Port::Range(self.protocol, *number, *number));
-        ranges.collect()
+impl PolicyId {
+    /// Returns the start of the names of its ACLs, such as `np:shop/web`.
+    pub(super) fn prefix_of_acls(&self) -> String {
+        let (namespace, name) = (&self.namespace, &self.name);
+        match self.kind {
+            PolicyApi::Kubernetes(PolicyKind::Network) => ["np:", namespace, "/", name].concat(),
+            PolicyApi::Kubernetes(PolicyKind::Cluster) => format!("cnp:{name}"),
+            PolicyApi::Kubernetes(PolicyKind::Admin) => format!("anp:{name}"),
+            PolicyApi::Kubernetes(PolicyKind::Baseline) => format!("banp:{name}"),
+            PolicyApi::Cilium if namespace.is_empty() => format!("ccnp:{name}"),
+            PolicyApi::Cilium => ["cilium:", namespace, "/", name].concat(),
+        }
     }
 }
 
@@ -491,12 +477,7 @@ const TOP: i64 = 30_000;
 const ISOLATION: i64 = 1000;
 /// The same for a NetworkPolicy while Cilium's kinds are enforced. Packets to a pod's own host
 /// leave the tier just above it (`HOST_NOT_ISOLATED` in the compiler).
-const BELOW_REFUSED: i64 = cilium::REFUSED - 1;
-/// Priority of the ACLs that allow some DNS queries, and of those that mark all queries.
-const QUERIES: i64 = cilium::REFUSED + 2;
-const OTHER_QUERIES: i64 = cilium::REFUSED + 1;
-/// Priority of the denials in Cilium's policies.
-const DENIAL: i64 = 1003;
+const BELOW_REFUSED: i64 = REFUSED - 1;
 /// Number of ACL priorities that are reserved for each priority of a cluster-wide policy.
 pub(super) const STEPS: usize = 25;
 /// Longest name of an ACL that the northbound schema allows, in characters.

@@ -8,8 +8,10 @@
 //! NetworkPolicy only allow, so the policy then allows less, and still isolates its pods.
 
 mod flows;
+pub(super) mod requests;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use k8s_openapi::api::networking::v1 as networking;
@@ -21,6 +23,7 @@ use weft_schema::internal::cilium::Class;
 use weft_schema::internal::domain_name::Pattern;
 
 pub(super) use self::flows::{PORT_FLOWS, RULE_FLOWS};
+use self::requests::Requests;
 use crate::diagnostic::Diagnostic;
 use crate::index::objects::document;
 use crate::index::objects::id::PolicyId;
@@ -90,6 +93,8 @@ pub(super) struct Rule {
     pub(super) position: u32,
     /// For [`Action::Refuse`]: the names of the DNS queries that pass nevertheless.
     pub(super) queries: Box<[Pattern]>,
+    /// For [`Action::Refuse`]: the HTTP requests that pass nevertheless.
+    pub(super) requests: Option<Arc<Requests>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,7 +125,7 @@ impl Peer {
     }
 
     /// Returns it without its condition on the class.
-    fn addresses(&self) -> &Self {
+    pub(super) fn addresses(&self) -> &Self {
         match self {
             Self::Within(_, inner) => inner,
             other => other,
@@ -177,6 +182,17 @@ impl Spec {
         }
     }
 
+    /// Returns whether it has a written rule about HTTP requests.
+    pub(super) fn names_requests(&self) -> bool {
+        (self.rules()).any(|it| matches!(it.requests.as_deref(), Some(Requests::Written(_))))
+    }
+
+    /// Returns whether northd has derived it from the HTTP rules of policies.
+    pub(super) fn is_planned(&self) -> bool {
+        let first = self.rules().next().and_then(|it| it.requests.as_deref());
+        matches!(first, Some(Requests::Planned(_)))
+    }
+
     /// Returns whether any rule has nodes as a peer.
     pub(super) fn names_nodes(&self) -> bool {
         let mut peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
@@ -202,6 +218,26 @@ impl Rule {
             Peer::Domain(pattern) => Some(pattern),
             _ => None,
         })
+    }
+
+    /// Replaces domain names with the world, for a rule that drops. No ACL can drop the packets to
+    /// a name, so the ports close for all addresses that it may have.
+    pub(super) fn widen_domains(&mut self) {
+        if self.domains().next().is_some() {
+            self.peers = Some(vec![Peer::Class(Classes::Only(Class::World))]);
+        }
+    }
+
+    /// Adds all pods to the peers of an egress rule that has the whole cluster and a named port.
+    /// Only pods have named ports, and the receiver resolves them.
+    pub(super) fn add_pods_for_named_ports(&mut self) {
+        let (names_ports, all) = (self.names_ports(), || Peer::Pods(PodSelector::all()));
+        if let Some(peers) = self.peers.as_mut().filter(|_| names_ports)
+            && peers.contains(&Peer::Class(Classes::Cluster))
+            && !peers.contains(&all())
+        {
+            peers.push(all());
+        }
     }
 
     /// Returns whether any peer of the rule is a network.

@@ -3,6 +3,7 @@
 mod cilium;
 mod domain_names;
 mod faults;
+mod http;
 mod limits;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -114,6 +114,7 @@ impl Bench {
             features: Features::default(),
             external: None,
             routes: None,
+            proxy: None,
             pod: own_pod.map(|name| ("shop".to_owned(), name.to_owned())),
         };
         let nb = Connection::local(&database, nb::DATABASE);

@@ -205,7 +205,11 @@ impl Addresses {
         self.address_before(port, interface)?;
         let mac = match &interface.stored {
             Some(Allocation { mac: Some(mac), .. }) => match mac {
-                MacText::Other(text) if !annotations::is_derived(text) => Some(text.clone()),
+                MacText::Other(text)
+                    if !annotations::is_derived(text) && !annotations::is_of_proxy(text) =>
+                {
+                    Some(text.clone())
+                }
                 MacText::Other(_) | MacText::OfIndex(_) => None,
             },
             Some(_) => interface

@@ -1,20 +1,24 @@
 //! Parses `toPorts` and `icmps` of a rule.
 //!
-//! An entry of `toPorts` may limit what its connections carry, such as HTTP requests. weft reads no
-//! payload, so the ports of such an entry are *refused*: their connections are dropped, unless
-//! another rule allows them. The exception is a list of names for DNS queries.
+//! An entry of `toPorts` may limit what its connections carry. weft enforces such limits for DNS
+//! queries and for HTTP requests (`http.rs`). The ports of any other such entry are *refused*:
+//! their connections are dropped, unless another rule allows them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
+use weft_requests::internal::Entry;
 use weft_schema::internal::domain_name::Pattern;
 
+use super::http::hash_of_peers;
 use super::rule::{DROPPED, List, RuleReader};
 use crate::index::objects::document::part;
 use crate::index::objects::names::is_label;
 use crate::index::objects::protocol::Protocol;
-use crate::index::policies::spec::Port;
+use crate::index::policies::spec::requests::{Requests, Written};
+use crate::index::policies::spec::{Action, Peer, Port, Rule};
 
 /// The ports of a rule.
 #[derive(Default)]
@@ -24,6 +28,8 @@ pub(super) struct Ports {
     pub(super) refused: Vec<Port>,
     /// Ports to which only the DNS queries for some names may go.
     pub(super) filtered: Vec<(Vec<Port>, Box<[Pattern]>)>,
+    /// Ports to which only some HTTP requests may go, each list with its place in `toPorts`.
+    pub(super) proxied: Vec<(usize, Vec<Port>, Vec<Entry>)>,
 }
 
 #[derive(Deserialize)]
@@ -53,6 +59,46 @@ struct WrittenType {
 enum Word {
     Number(u16),
     Text(String),
+}
+
+impl Ports {
+    /// Returns a rule for each way in which these ports are treated. `written` is the whole rule.
+    pub(super) fn into_rules(
+        self,
+        action: Action,
+        written: &Value,
+        peers: Option<&[Peer]>,
+    ) -> Vec<Rule> {
+        if peers.map_or(self.served.is_none(), <[_]>::is_empty) {
+            return Vec::new();
+        }
+        let rule = |action, ports| Rule {
+            action,
+            peers: peers.map(<[_]>::to_vec),
+            ports,
+            ..Rule::default()
+        };
+        let mut rules = vec![rule(action, self.served)];
+        let refused = |ports| rule(Action::Refuse, Some(ports));
+        rules.extend((!self.refused.is_empty()).then(|| refused(self.refused)));
+        rules.extend(self.filtered.into_iter().map(|(ports, queries)| Rule {
+            queries,
+            ..refused(ports)
+        }));
+        for (part, ports, entries) in self.proxied {
+            let written = Written {
+                part,
+                peers: hash_of_peers(written),
+                entries,
+            };
+            rules.push(Rule {
+                requests: Some(Arc::new(Requests::Written(written))),
+                ..refused(ports)
+            });
+        }
+        rules.retain(|it| !it.ports.as_ref().is_some_and(Vec::is_empty));
+        rules
+    }
 }
 
 impl Word {
@@ -96,10 +142,15 @@ impl RuleReader<'_, '_> {
             let ports = self.port_list(&format!("{field}.ports"), part(entry, "ports"))?;
             let served = all.served.get_or_insert_default();
             match unserved(entry, list) {
-                Ok(None) => match self.queries(&field, list, entry)? {
-                    None => served.extend(ports),
-                    Some(patterns) => all.filtered.push((ports, patterns)),
-                },
+                Ok(None) => {
+                    if let Some(entries) = self.requests(&field, entry, &ports)? {
+                        all.proxied.push((at, ports, entries));
+                    } else if let Some(patterns) = self.queries(&field, list, entry)? {
+                        all.filtered.push((ports, patterns));
+                    } else {
+                        served.extend(ports);
+                    }
+                }
                 Ok(Some((below, message))) => {
                     all.refused.extend(ports);
                     notices.push((format!("{field}.{below}"), message));
@@ -209,8 +260,7 @@ fn unserved(entry: &Value, list: List) -> Result<Option<(String, &'static str)>,
         let reason = match path.as_str() {
             _ if value.is_null() || value == "" || entries.is_some_and(<[_]>::is_empty) => continue,
             _ if list.denies => return Err(path),
-            "rules.dns" => continue,
-            "rules.http" => "weft does not filter HTTP requests",
+            "rules.dns" | "rules.http" => continue,
             "rules.kafka" | "rules.l7proto" | "rules.l7" | "listener" => "weft has no such proxy",
             "terminatingTLS" | "originatingTLS" | "serverNames" => "weft reads no TLS",
             _ => return Err(path),

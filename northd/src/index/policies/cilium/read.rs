@@ -8,6 +8,8 @@
 //! | `endpointSelector` | nothing is allowed, for all pods that may be meant |
 //! | an unknown list, such as a misspelt `ingress` | its direction isolates, or denies everything |
 
+use std::sync::Arc;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use serde::Deserialize;
 use serde_json::Value;
@@ -19,6 +21,7 @@ use super::surroundings::Surroundings;
 use crate::diagnostic::{Diagnostic, IGNORED};
 use crate::index::objects::document::part;
 use crate::index::objects::id::PolicyId;
+use crate::index::policies::spec::requests::{self, Requests};
 use crate::index::policies::spec::{Action, Rank, Reading, Rule, Spec};
 use crate::index::workloads::labels::{NAME_LABEL, PodSelector};
 
@@ -79,51 +82,9 @@ impl RuleReader<'_, '_> {
         {
             return self.reading.reject(field, no_rules());
         }
-        let (before, own) = (
-            self.reading.problems.len(),
-            format!("{field}.endpointSelector"),
-        );
-        let pods = self.subject(&own, selector);
-        let may_allow = self.reading.problems.len() == before;
-        if pods.is_none() && may_allow {
-            let message = format!(
-                "can match no pod{IGNORED}; check its namespace, and the setting clusterName"
-            );
-            self.reading.refuse(own, message);
-        }
-        if let Some(pods) = pods.as_ref().filter(|_| !may_allow) {
-            let effect = format!("it allows nothing for the pods {pods}");
-            self.reading.add_consequence(before, &effect);
-        }
+        let (pods, may_allow) = self.pods(&format!("{field}.endpointSelector"), selector);
         let lost = self.lost_lists(field, written);
-        let mut directions = [true, false].map(|is_ingress| {
-            let lists = [false, true].map(|denies| List { is_ingress, denies });
-            let [allowing, denying] = lists.map(|list| self.list(field, list, written));
-            let rules = allowing
-                .into_iter()
-                .chain(denying)
-                .reduce(|a, b| [a, b].concat());
-            let mut lost = lost
-                .iter()
-                .filter(|it| it.is_ingress == is_ingress)
-                .peekable();
-            let mut rules = rules.or(lost.peek().map(|_| Vec::new()))?;
-            let written = part(
-                written,
-                if is_ingress {
-                    "ingressDeny"
-                } else {
-                    "egressDeny"
-                },
-            );
-            let count = written.as_array().map_or(1, Vec::len);
-            rules.extend(lost.any(|it| it.denies).then(|| Rule {
-                action: Action::Deny,
-                position: count.try_into().unwrap_or(u32::MAX),
-                ..Rule::default()
-            }));
-            Some(rules)
-        });
+        let mut directions = [true, false].map(|it| self.direction(field, it, written, &lost));
         let has_rules = directions.iter().any(Option::is_some);
         if !has_rules && may_allow {
             return self.reading.reject(field, no_rules());
@@ -132,24 +93,69 @@ impl RuleReader<'_, '_> {
             directions = [Some(Vec::new()), Some(Vec::new())];
         }
         for rules in directions.iter_mut().flatten() {
-            rules.retain(|it| may_allow || it.action != Action::Allow && it.queries.is_empty());
+            if !may_allow {
+                allow_nothing(rules);
+            }
             rules.shrink_to_fit();
         }
-        let field = format!("{field}.enableDefaultDeny");
-        let default = self
-            .reading
-            .parse(&field, part(written, "enableDefaultDeny"));
-        let default: DefaultDeny = Option::flatten(default).unwrap_or_default();
-        let isolates =
-            [(true, default.ingress), (false, default.egress)].map(|(is_ingress, it)| {
-                it != Some(false) || lost.iter().any(|it| it.is_ingress == is_ingress)
-            });
+        let isolates = self.isolation(field, written, &lost);
         let [ingress, egress] = directions;
         Some(Spec {
             pods: pods?,
             rank: Rank::Cilium { position, isolates },
             ingress,
             egress,
+        })
+    }
+
+    /// Reads `endpointSelector`, and reports its effect. Returns its pods, and whether it is valid.
+    fn pods(&mut self, field: &str, selector: &Value) -> (Option<PodSelector>, bool) {
+        let before = self.reading.problems.len();
+        let pods = self.subject(field, selector);
+        let is_valid = self.reading.problems.len() == before;
+        if pods.is_none() && is_valid {
+            let message = format!(
+                "can match no pod{IGNORED}; check its namespace, and the setting clusterName"
+            );
+            self.reading.refuse(field, message);
+        }
+        if let Some(pods) = pods.as_ref().filter(|_| !is_valid) {
+            let effect = format!("it allows nothing for the pods {pods}");
+            self.reading.add_consequence(before, &effect);
+        }
+        (pods, is_valid)
+    }
+
+    /// Reads both lists of a direction. `None` if `spec` does not limit that direction.
+    fn direction(
+        &mut self,
+        field: &str,
+        is_ingress: bool,
+        spec: &Value,
+        lost: &[List],
+    ) -> Option<Vec<Rule>> {
+        let lists = [false, true].map(|denies| List { is_ingress, denies });
+        let rules = lists.map(|list| self.list(field, list, spec));
+        let rules = rules.into_iter().flatten().reduce(|a, b| [a, b].concat());
+        let mut lost = (lost.iter().filter(|it| it.is_ingress == is_ingress)).peekable();
+        let mut rules = rules.or(lost.peek().map(|_| Vec::new()))?;
+        let [_, denials] = lists.map(|list| part(spec, list.name()));
+        let count = denials.as_array().map_or(1, Vec::len);
+        rules.extend(lost.any(|it| it.denies).then(|| Rule {
+            action: Action::Deny,
+            position: count.try_into().unwrap_or(u32::MAX),
+            ..Rule::default()
+        }));
+        Some(rules)
+    }
+
+    /// Reads `enableDefaultDeny`. Returns whether ingress and egress isolate.
+    fn isolation(&mut self, field: &str, spec: &Value, lost: &[List]) -> [bool; 2] {
+        let field = format!("{field}.enableDefaultDeny");
+        let default = self.reading.parse(&field, part(spec, "enableDefaultDeny"));
+        let default: DefaultDeny = Option::flatten(default).unwrap_or_default();
+        [(true, default.ingress), (false, default.egress)].map(|(is_ingress, it)| {
+            it != Some(false) || lost.iter().any(|it| it.is_ingress == is_ingress)
         })
     }
 
@@ -196,6 +202,20 @@ impl RuleReader<'_, '_> {
             lost.extend(sides.iter().map(|&is_ingress| List { is_ingress, denies }));
         }
         lost
+    }
+}
+
+/// Removes all that the rules allow. An HTTP rule stays without entries, and so denies requests.
+fn allow_nothing(rules: &mut Vec<Rule>) {
+    rules.retain(|it| it.action != Action::Allow && it.queries.is_empty());
+    for own in rules.iter_mut().flat_map(|it| &mut it.requests) {
+        if let Requests::Written(written) = &**own {
+            let entries = Vec::new();
+            *own = Arc::new(Requests::Written(requests::Written {
+                entries,
+                ..*written
+            }));
+        }
     }
 }
 

@@ -14,7 +14,6 @@ use crate::diagnostic::IGNORED;
 use crate::index::objects::document::part;
 use crate::index::policies::budget::NAMESPACE_FLOWS;
 use crate::index::policies::spec::{Action, Classes, Peer, RULE_FLOWS, Reading, Rule};
-use crate::index::workloads::labels::PodSelector;
 
 /// The end of the message about a part that weft does not serve.
 pub(super) const DROPPED: &str =
@@ -34,6 +33,8 @@ pub(super) struct Limits {
     pub(super) flows: usize,
     /// Entries that compare all Services or all CIDR groups.
     pub(super) searches: usize,
+    /// Entries of `rules.http`.
+    pub(super) entries: usize,
 }
 
 /// One of the four lists.
@@ -44,7 +45,7 @@ pub(super) struct List {
 }
 
 impl List {
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match (self.is_ingress, self.denies) {
             (true, false) => "ingress",
             (true, true) => "ingressDeny",
@@ -126,54 +127,34 @@ impl RuleReader<'_, '_> {
     }
 
     /// Returns a rule for the ports that weft serves, one that drops the others, and one for each
-    /// list of DNS names. `None` if the written rule has an error.
+    /// list of DNS names or HTTP requests. `None` if the written rule has an error.
     fn rule(&mut self, field: &str, list: List, written: &Value) -> Option<Vec<Rule>> {
         if !written.is_object() && !written.is_null() {
             return (self.reading).reject(field, "is not an object; write one with peers or ports");
         }
         let peers = self.peers(field, list, written)?;
         let ports = self.ports(field, list, written)?;
-        if ports.filtered.len().saturating_add(2) > PARTS_MAX {
-            let message = "has too many lists of DNS names; join them, or divide the rule";
+        let lists = ports.filtered.len().saturating_add(ports.proxied.len());
+        if lists > LISTS_MAX {
+            let message = format!(
+                "has more than {LISTS_MAX} lists of DNS names or HTTP requests; join them, or divide the rule"
+            );
             return self.reading.reject(format!("{field}.toPorts"), message);
         }
-        let mut rules = Vec::new();
-        if peers.is_some() || ports.served.is_some() {
-            let served = (list.action(), ports.served, Box::default());
-            let refused = [(ports.refused, Box::default())]
-                .into_iter()
-                .chain(ports.filtered);
-            let refused = refused.map(|(ports, queries)| (Action::Refuse, Some(ports), queries));
-            for (action, ports, queries) in [served].into_iter().chain(refused) {
-                let peers = peers.clone();
-                rules.push(Rule {
-                    action,
-                    peers,
-                    ports,
-                    position: 0,
-                    queries,
-                });
-            }
-        }
-        rules.retain(|it| !it.peers.as_ref().is_some_and(Vec::is_empty));
-        rules.retain(|it| !it.ports.as_ref().is_some_and(Vec::is_empty));
+        let mut rules = ports.into_rules(list.action(), written, peers.as_deref());
         if self.needs_authentication(field, written)? {
             refuse_all(&mut rules);
         }
         for rule in &mut rules {
-            // Only pods have named ports, and the receiver resolves them.
-            let has_pods = |it: &&mut Vec<Peer>| it.contains(&Peer::Class(Classes::Cluster));
-            let needs_pods = !list.is_ingress && rule.names_ports();
-            if let Some(peers) = rule.peers.as_mut().filter(|it| needs_pods && has_pods(it)) {
-                peers.push(Peer::Pods(PodSelector::all()));
+            if !list.is_ingress {
+                rule.add_pods_for_named_ports();
             }
             if !rule.queries.is_empty() && rule.domains().next().is_some() {
                 let message = "has both toFQDNs and rules.dns; name the DNS server in another way";
                 return self.reading.reject(field, message);
             }
-            // No ACL can drop the packets to a name, so its ports close for all that it may be.
-            if rule.action == Action::Refuse && rule.domains().next().is_some() {
-                rule.peers = Some(vec![WORLD]);
+            if rule.action == Action::Refuse && rule.requests.is_none() {
+                rule.widen_domains();
             }
             let flows = rule.flows();
             self.limits.flows = self.limits.flows.saturating_add(flows);
@@ -213,7 +194,7 @@ fn refuse_all(rules: &mut Vec<Rule>) {
     let second = rules.drain(rules.len().min(1)..).flat_map(|it| it.ports);
     let more = Vec::from_iter(second.flatten());
     if let Some(first) = rules.first_mut() {
-        (first.action, first.queries) = (Action::Refuse, Box::default());
+        (first.action, first.queries, first.requests) = (Action::Refuse, Box::default(), None);
         first
             .ports
             .iter_mut()
@@ -227,6 +208,6 @@ fn names_own_host(rule: &Rule) -> bool {
     peers.is_none_or(|peers| classes.iter().any(|it| peers.contains(it)))
 }
 
-/// Most rules that one written rule becomes. Cilium allows 40 entries in `toPorts`.
-const PARTS_MAX: usize = 42;
+/// Most lists of DNS names or HTTP requests in one rule. Cilium allows 40 entries in `toPorts`.
+const LISTS_MAX: usize = 40;
 const WORLD: Peer = Peer::Class(Classes::Only(Class::World));

@@ -10,20 +10,24 @@ use super::{Peer, Port, Rule, Spec};
 impl Spec {
     /// Estimates the flows of all rules, assuming that each named port has exactly one number.
     pub(crate) fn flows(&self) -> usize {
-        let with_copies = |rule: &Rule| {
-            // A rule has one ACL for its numbered ports, and one more for each named port.
-            let named = rule
-                .ports
-                .iter()
-                .flatten()
-                .filter(|it| matches!(it, Port::Named(..)));
-            rule.flows().saturating_mul(named.count().saturating_add(1))
-        };
-        self.rules().map(with_copies).fold(0, usize::saturating_add)
+        let each = self.rules().map(Rule::flows_with_names);
+        each.fold(0, usize::saturating_add)
     }
 }
 
 impl Rule {
+    /// Estimates the flows of all its ACLs, assuming that each named port has exactly one number.
+    pub(crate) fn flows_with_names(&self) -> usize {
+        self.flows().saturating_mul(self.copies())
+    }
+
+    /// Counts one ACL for the numbered ports, and one more for each named port.
+    pub(crate) fn copies(&self) -> usize {
+        let ports = self.ports.iter().flatten();
+        let named = ports.filter(|it| matches!(it, Port::Named(..)));
+        named.count().saturating_add(1)
+    }
+
     /// Estimates the flows of one ACL with all peers and ports of this rule. The ACL is a
     /// conjunctive match, so peers and ports add up instead of multiplying. One more flow carries
     /// the verdict.

@@ -10,7 +10,7 @@ use crate::index::HostConfig;
 use crate::internal::read_manifests;
 
 /// Returns a cluster with hosts, the pod `shop/web`, and these objects.
-fn cluster_with(features: Features, text: &str) -> Index {
+pub(super) fn cluster_with(features: Features, text: &str) -> Index {
     let config = Config {
         hosts: Some(HostConfig::default()),
         ..Config::default()
@@ -22,12 +22,12 @@ fn cluster_with(features: Features, text: &str) -> Index {
     index
 }
 
-fn cluster(spec: &str) -> Index {
+pub(super) fn cluster(spec: &str) -> Index {
     cluster_with(Features::of_new_cluster(), &cilium(spec))
 }
 
 /// Applies manifests, and returns the number of ACL rows that change.
-fn apply(index: &mut Index, text: &str) -> usize {
+pub(super) fn apply(index: &mut Index, text: &str) -> usize {
     let (inventory, problems) = read_manifests(&[(Path::new("f").into(), text.into())], "shop");
     assert_eq!(problems, []);
     (inventory.objects.into_iter()).for_each(|it| index.apply_resource(it));
@@ -36,7 +36,7 @@ fn apply(index: &mut Index, text: &str) -> usize {
     rows.filter(|it| matches!(it, NbRow::Acl(_))).count()
 }
 
-fn cilium(spec: &str) -> String {
+pub(super) fn cilium(spec: &str) -> String {
     format!(
         "{{kind: CiliumNetworkPolicy, metadata: {{name: p}}, spec: {{endpointSelector: {{}}, {spec}}}}}"
     )
@@ -49,7 +49,7 @@ fn node(number: u8) -> String {
 }
 
 /// Returns the ACLs of tier 2, without the condition on the policy's own pods.
-fn rules(index: &Index) -> Vec<String> {
+pub(super) fn rules(index: &Index) -> Vec<String> {
     let all = acls(index).into_iter();
     let own = |it: &str| {
         it.replace("inport == @<shop: <all>> && ", "")

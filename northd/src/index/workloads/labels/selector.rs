@@ -1,5 +1,7 @@
 //! Label selectors: which labels an object must have.
 
+mod overlap;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
