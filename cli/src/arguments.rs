@@ -61,6 +61,10 @@ pub(crate) struct Run {
     #[arg(long, value_name = "FILE", conflicts_with = "kubernetes")]
     pub(crate) nb_db: Option<PathBuf>,
 
+    /// File that receives the HTTP rules of the policies, for weft proxy --rules
+    #[arg(long, value_name = "FILE", conflicts_with = "kubernetes")]
+    pub(crate) http_rules_file: Option<PathBuf>,
+
     #[command(flatten)]
     pub(crate) certificates: Certificates,
 }

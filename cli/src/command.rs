@@ -10,7 +10,7 @@ use crate::arguments::inspect::Inspect;
 use crate::arguments::preview::{Assert, Preview, Suggest};
 use crate::arguments::{Controller, Demo, LflowList, Nb, Northd, Pki, Run};
 use crate::logging::LogFormat;
-use crate::{api_server, check, clean_up, completion, nbctl};
+use crate::{api_server, check, clean_up, completion, nbctl, proxy};
 
 /// weft: logical networks for Kubernetes on stock Open vSwitch, controlled centrally.
 #[derive(Debug, Parser)]
@@ -49,7 +49,8 @@ pub(crate) struct Log {
     pub(crate) log_format: LogFormat,
 
     /// Log level: error, warn, info, debug, trace, or a list such as info,weft_controller=debug
-    /// [default: info for run, nb, northd and controller, warn for demo, error for all others]
+    /// [default: info for run, nb, northd, controller and proxy, warn for demo, error for all
+    /// others]
     #[arg(long = "log", global = true, env = "WEFT_LOG", value_name = "LEVEL")]
     pub(crate) level: Option<String>,
 }
@@ -78,6 +79,8 @@ pub(crate) enum Command {
     /// Run only the controller: read a northbound database, and install flows on the nodes'
     /// switches
     Controller(Controller),
+    /// Run the proxy that enforces HTTP rules, in a pod that is prepared for it
+    Proxy(proxy::Proxy),
     #[command(flatten)]
     Nbctl(nbctl::Invocation),
     /// List the logical flows that are compiled from a northbound database, like ovn-sbctl

@@ -21,6 +21,7 @@ use weft_inspect::document::Layout;
 use weft_inspect::internal::Facts;
 use weft_inspect::query::{self, Form, Name, Packet};
 use weft_inspect::{Answer, Exit, Query};
+use weft_requests::internal::{Request, RequestError};
 use weft_stream::internal::Remotes;
 
 use crate::arguments::DEFAULT_CONNECT;
@@ -77,6 +78,17 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
         Inspect::Pod(it) => (Query::Pod(Name::new(&it.name, &it.namespace)), &it.common),
         Inspect::Trace(it) => (Query::Trace(it.query()), &it.common),
     };
+    let request = match command {
+        Inspect::Trace(it) => it.request(),
+        _ => Ok(None),
+    };
+    let request = match request {
+        Ok(request) => request,
+        Err(error) => {
+            print_as(&Answer::usage(&format!("--header: {error}.")), common.json)?;
+            return Ok(Exit::Usage);
+        }
+    };
     // `kubectl::forward` runs the whole command in the leader's pod. This is the fallback for
     // another database, and for replicas that are too old to answer queries.
     let mut snapshot = match plugin {
@@ -98,6 +110,9 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
         && let Ok(source) = source::Source::new(plugin, &common.target)
     {
         exam::probes::complete(&source, &query, snapshot).await;
+    }
+    if let (Ok(snapshot), Some(request)) = (&mut snapshot, &request) {
+        snapshot.evaluate_request(request);
     }
     // Without `--check`, `weft status` fails only if it gets no answer.
     let is_report = matches!(command, Inspect::Status(it) if !it.check);
@@ -210,6 +225,15 @@ impl Target {
 }
 
 impl Trace {
+    /// Returns the request of `--request`, with its headers.
+    fn request(&self) -> Result<Option<Request>, RequestError> {
+        let mut request = self.request.clone();
+        if let Some(request) = &mut request {
+            (self.header.iter()).try_for_each(|it| request.add_header(it))?;
+        }
+        Ok(request)
+    }
+
     fn query(&self) -> query::Trace {
         let forms = [
             (self.detailed, Form::Detailed),

@@ -31,6 +31,7 @@ mod nbctl;
 mod network;
 mod pki;
 mod preview;
+mod proxy;
 mod record_file;
 mod run;
 mod shutdown;
@@ -120,6 +121,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
                 "info,kube_client=off"
             }
             Command::CleanUp(_) | Command::FindApiServer(_) => "info,kube_client=off",
+            Command::Proxy(_) => "info,kube_client=off",
             // weft_ovsdb logs errors only: while the demo starts, its servers are not listening
             // yet.
             Command::Demo(_) => "warn,weft_ovsdb=error",
@@ -171,6 +173,7 @@ fn on_runtime(command: Command) -> Result<()> {
             Command::Nb(arguments) => nb::run(arguments).await,
             Command::Northd(arguments) => run::northd(arguments).await,
             Command::Controller(arguments) => run::controller(arguments).await,
+            Command::Proxy(arguments) => proxy::run(arguments).await,
             Command::Nbctl(invocation) => nbctl::run(invocation).await,
             Command::Completion(arguments) => completion::script(&arguments),
             Command::Complete(request) => completion::complete(request, Arguments::command),

@@ -44,7 +44,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
         source: source(arguments.source),
         sessions: sessions(arguments.sessions),
     };
-    Ok(run_alone(config, features, view, cancel).await?)
+    Ok(run_alone(config, features, view, arguments.http_rules_file, cancel).await?)
 }
 
 /// `weft northd`.

@@ -73,6 +73,12 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
+    /// Returns whether the port group with this name exists, and has a port.
+    pub(crate) fn has_members(&self, group: &str) -> bool {
+        let mut groups = self.groups.values();
+        groups.any(|it| it.name == group && !it.ports.is_empty())
+    }
+
     /// Like [`Directory::apply`], without the cost of describing ports.
     pub(crate) fn apply_quietly(&mut self, input: &Update) {
         match input {

@@ -24,6 +24,7 @@ use crate::totals::Totals;
 pub(crate) use network::NetworkFacts;
 pub use node::{Fault, NodeFacts, Trouble};
 pub(crate) use trace::{Entrance, Hop};
+pub(crate) use trace::{Filter, Filtered};
 pub use trace::{PathFacts, TraceFacts};
 
 /// See the [module](self). Parts that the query does not need are empty.

@@ -67,6 +67,7 @@ pub mod internal {
     };
     pub use crate::page::{Controllers, render_page};
     pub use crate::placement::with_nodes;
+    pub use crate::trace::http::limits_requests;
     pub use crate::trace::offline::{Fate, Opening, trace_all};
     pub use crate::words::{count, duration, list, whole_list};
     use crate::{Observer, Query};

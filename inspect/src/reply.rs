@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::facts::{Entrance, Facts, Fault, Hop, ProblemFact, Trouble};
+use crate::facts::{Entrance, Facts, Fault, Filtered, Hop, ProblemFact, Trouble};
 use crate::legacy::snapshot::Snapshot;
 
 #[derive(Serialize)]
@@ -33,6 +33,9 @@ struct Typed {
     /// For each path of a trace.
     hops: Vec<Vec<Hop>>,
     entrance: Entrance,
+    /// For each path of a trace.
+    #[serde(default)]
+    http: Vec<Filtered>,
 }
 
 impl Facts {
@@ -49,6 +52,7 @@ impl Facts {
         let facts = Typed {
             nodes: nodes.collect(),
             problems: self.problems.clone(),
+            http: paths.clone().map(|it| it.http.clone()).collect(),
             hops: paths.map(|it| it.hops.clone()).collect(),
             entrance: entrance.unwrap_or_default(),
         };
@@ -76,6 +80,9 @@ impl Facts {
             trace.entrance = typed.entrance;
             for (path, hops) in trace.paths.iter_mut().zip(typed.hops) {
                 path.hops = hops;
+            }
+            for (path, http) in trace.paths.iter_mut().zip(typed.http) {
+                path.http = http;
             }
         }
         Ok(facts)

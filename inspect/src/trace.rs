@@ -14,6 +14,7 @@ mod denial;
 mod domain_names;
 mod ends;
 mod exits;
+pub(crate) mod http;
 mod listing;
 pub(crate) mod offline;
 mod packet;
@@ -169,6 +170,7 @@ fn follow(
         snapshot.network.routed_sources.extend(sources);
         for path in &mut paths {
             exits::refuse_blocked(path, &exits, compiler);
+            http::qualify(path, directory);
             if sending.is_ping_by_default && !path.is_delivered && !path.is_open {
                 path.notes
                     .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());

@@ -140,7 +140,8 @@ impl<'a> Preview<'a> {
 
         let mut report = Report::default();
         add_mistakes(&mut report, &self.edits, &ends);
-        let doubts = self.doubts(&ends, guard);
+        let mut doubts = self.doubts(&ends, guard);
+        doubts.add_requests(&situations.filters, &ends.rules);
         add_doubts(&mut report, &doubts, guard);
         let unjudged = BTreeSet::from_iter(doubts.about(true).chain(&doubts.of_closing));
         let mut facts = json!({"objects": self.edits.len(), "not_compared": unjudged});

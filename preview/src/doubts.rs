@@ -16,6 +16,7 @@ use crate::addresses::networks_of;
 use crate::change::{Edits, has_node_ports, is_staged};
 use crate::cilium::{changed_rules, limits_queries, named_object, other_icmp_type};
 use crate::cluster::{Cluster, Origin};
+use crate::rules::Rules;
 use crate::services::{Front, Way};
 
 /// See the [module](self).
@@ -83,6 +84,25 @@ impl Doubts {
             &self.of_closing
         };
         self.of_all.iter().chain(own)
+    }
+
+    /// Adds the HTTP rules that open connections have only before the change, and only after it.
+    pub(crate) fn add_requests(&mut self, [old, new]: &[BTreeSet<usize>; 2], rules: &Rules) {
+        for (doubts, changed, effect) in [
+            (
+                &mut self.of_opening,
+                old,
+                "may no longer deny some HTTP requests",
+            ),
+            (
+                &mut self.of_closing,
+                new,
+                "may deny HTTP requests that pass today",
+            ),
+        ] {
+            let names = changed.iter().map(|it| rules.all[*it].name());
+            doubts.extend(names.map(|name| format!("{name}, {effect}.")));
+        }
     }
 
     /// Adds the changed rules of one of Cilium's policies that no trace stands for.

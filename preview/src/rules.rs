@@ -12,10 +12,11 @@ use rustc_hash::FxHashMap;
 use uuid::Uuid;
 use weft_expr::{Constant, Expr, Operand, Relation, Symbol, parse_match};
 use weft_inspect::internal::connections::Transport;
-use weft_inspect::internal::policy_of;
+use weft_inspect::internal::{limits_requests, policy_of};
 use weft_schema::internal::cilium::{self, Class};
 use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::internal::held::Acl;
+use weft_schema::internal::http;
 use weft_schema::tier;
 
 /// Texts, each with a number from 1. Numbers are quicker to compare.
@@ -95,6 +96,7 @@ impl Rules {
             "{} {} {} {} {is_of_cilium}",
             row.direction, row.tier, row.priority, row.action
         );
+        shape.extend(row.external_ids.get(http::RULES));
         let (mut peers, mut groups, mut bounds) = (Vec::new(), Vec::new(), Vec::new());
         for condition in conditions
             .iter()
@@ -205,11 +207,17 @@ impl Rule {
     }
 
     pub(crate) fn denies(&self) -> bool {
-        self.row.action == "drop"
+        self.row.action == "drop" && !self.allows()
     }
 
     pub(crate) fn allows(&self) -> bool {
-        self.row.action.starts_with("allow")
+        self.row.action.starts_with("allow") || http::ticket_of(&self.row).is_some()
+    }
+
+    /// Returns the HTTP rules of the ACL as a text. `None` if it allows all requests or none.
+    pub(crate) fn requests(&self) -> Option<&str> {
+        let rules = self.row.external_ids.get(http::RULES);
+        rules.filter(|_| limits_requests(&self.row))
     }
 
     /// Returns `NetworkPolicy shop/db, ingress[0]`. The rule that isolates pods has no number.

@@ -12,6 +12,7 @@
 //! Invariant: in the pairs of a situation, the rules at the same position have the same shape. So
 //! the position of the deciding rule holds for all of them.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -69,6 +70,9 @@ pub(crate) struct Situations<'a> {
     /// The same as if each range had the opposite verdict before the change. So each closes or
     /// opens, and has the reason of its verdict after the change.
     pub(crate) verdicts: Vec<Vec<(Ports, Shift)>>,
+    /// The HTTP rules that an open connection has only before the change, and only after it, as
+    /// positions among all rules.
+    pub(crate) filters: [BTreeSet<usize>; 2],
     /// Number of the ranges of ports in `examples`.
     ranges: usize,
     /// The situation of the pair that was described last.
@@ -94,6 +98,7 @@ impl<'a> Situations<'a> {
             examples: Vec::new(),
             shifts: Vec::new(),
             verdicts: Vec::new(),
+            filters: Default::default(),
             ranges: 0,
             key: Vec::new(),
             met: Default::default(),
@@ -170,6 +175,9 @@ impl<'a> Situations<'a> {
                     },
                 });
                 let shift = self.shift(pair, &fates);
+                if shift == Shift::StaysOpen {
+                    self.compare_filters(&fates);
+                }
                 fates[0] = Fate {
                     is_delivered: !fates[1].is_delivered,
                     ..Fate::default()
@@ -179,6 +187,21 @@ impl<'a> Situations<'a> {
             let (shifts, verdicts) = shifts.unzip();
             self.shifts.push(shifts);
             self.verdicts.push(verdicts);
+        }
+    }
+
+    /// Notes the HTTP rules that only one fate of the described pair has met.
+    fn compare_filters(&mut self, fates: &[Fate; 2]) {
+        let rules = &self.ends.rules.all;
+        let filters = [0, 1].map(|world| {
+            let met = self.met[world].iter().copied();
+            let met = met.filter(|it| fates[world].acls.contains(&rules[*it].row.uuid));
+            Vec::from_iter(met.filter_map(|it| Some((it, rules[it].requests()?))))
+        });
+        for (own, other) in [(0, 1), (1, 0)] {
+            let is_kept = |text| filters[other].iter().any(|it| it.1 == text);
+            let changed = filters[own].iter().filter(|it| !is_kept(it.1));
+            self.filters[own].extend(changed.map(|it| it.0));
         }
     }
 

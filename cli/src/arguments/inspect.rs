@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use clap::{Args, Subcommand, ValueEnum};
 use weft_compiler::interpret::Probe;
+use weft_requests::internal::Request;
 
 use super::target::{Common, Pod, Target};
 
@@ -17,6 +18,7 @@ pub(crate) enum Inspect {
   weft trace node/n1 shop/web-0:8080        as the kubelet's probe
   weft trace 203.0.113.9 shop/web:http      from outside, to a named port
   weft trace shop/web-0 shop/db --send      also asks whether a program listens
+  weft trace shop/web-0 shop/api:80 --request 'GET /orders/7'
   weft trace shop/web-0 192.0.2.7:443 --detailed
   weft trace --minimal 'inport == \"a1\" && eth.dst == ff:ff:ff:ff:ff:ff'
 
@@ -113,6 +115,14 @@ pub(crate) struct Trace {
     /// Send a TCP SYN to each receiving pod, to see whether a program listens
     #[arg(long)]
     pub(crate) send: bool,
+
+    /// HTTP request for the rules on the way, such as 'GET /orders/7'
+    #[arg(long, value_name = "'METHOD PATH'", conflicts_with = "send")]
+    pub(crate) request: Option<Request>,
+
+    /// Header of that request, such as 'Host: shop'. Repeat it for more
+    #[arg(long, value_name = "'NAME: VALUE'", requires = "request")]
+    pub(crate) header: Vec<String>,
 
     /// State of a microflow's connection, like ovn-trace: new, est, rel, rpl, inv. Repeat it for
     /// another state at the receiver [default: new]

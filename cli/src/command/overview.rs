@@ -60,6 +60,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
         ("nb", "Run only the northbound database"),
         ("northd", "Run only the translation from objects to rows"),
         ("controller", "Run only the controller, which installs flows"),
+        ("proxy", "Run the proxy that enforces HTTP rules"),
         ("pki", "Create certificates for mutual TLS, without Kubernetes"),
         ("clean-up", "After an uninstallation, remove weft's marks from objects"),
     ]),

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use weft_compiler::tap::SynProbe;
+use weft_requests::internal::Rule;
 
 /// The fate of a packet according to the logical flows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,6 +66,24 @@ pub struct PathFacts {
     pub socket: Option<String>,
     /// The probe for that socket.
     pub probe: Option<SynProbe>,
+    /// The HTTP rules on its way.
+    pub(crate) http: Filtered,
+}
+
+/// The HTTP rules of a path, and its end for a request that they allow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Filtered {
+    /// Those of the sender come first. Empty if the path passes no proxy.
+    pub(crate) filters: Vec<Filter>,
+    pub(crate) end: String,
+    pub(crate) notes: Vec<String>,
+}
+
+/// The rules that one proxy applies to a connection.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Filter {
+    pub(crate) is_egress: bool,
+    pub(crate) rules: Vec<Rule>,
 }
 
 /// A step of a path.

@@ -10,8 +10,8 @@ use weft_compiler::tap::SynProbe;
 
 use crate::exam::Examined;
 use crate::facts::{
-    Entrance, Facts, Fault, Hop, NetworkFacts, NodeFacts, PathFacts, ProblemFact, TraceFacts,
-    Trouble,
+    Entrance, Facts, Fault, Filtered, Hop, NetworkFacts, NodeFacts, PathFacts, ProblemFact,
+    TraceFacts, Trouble,
 };
 use crate::grid::Grid;
 use crate::query::Unresolved;
@@ -377,7 +377,7 @@ impl Path {
             let crossing = crossing.or(after(DIRECT_HOP).map(Hop::Direct));
             crossing.or(sender).unwrap_or(Hop::Named(text))
         });
-        of_path!(self => PathFacts { hops: hops.collect(), cause: String::new() })
+        of_path!(self => PathFacts { hops: hops.collect(), cause: String::new(), http: Filtered::default() })
     }
 }
 

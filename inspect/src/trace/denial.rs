@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use weft_compiler::internal::{Event, Outcome};
 use weft_expr::{Pipeline, Symbol};
 use weft_schema::internal::PortRow;
-use weft_schema::internal::{WORKLOAD, cilium};
+use weft_schema::internal::{WORKLOAD, cilium, http};
 
 use super::Sending;
 use super::paths::destination;
@@ -32,7 +32,8 @@ pub(super) fn of(
                 let owner = flow.owner?.uuid;
                 let balancer = directory.balancers.get(&owner);
                 keeps_client |= balancer.is_some_and(|it| it.options.is_true("skip_snat"));
-                return directory.acls.get(&owner).filter(|it| it.action == "drop");
+                let acl = directory.acls.get(&owner);
+                return acl.filter(|it| it.action == "drop" && http::ticket_of(it).is_none());
             }
             _ => {}
         }

@@ -6,6 +6,7 @@
 use weft_schema::internal::domain_name::Pattern;
 
 use super::Sending;
+use super::http::entries;
 use crate::directory::{Named, name_of};
 use crate::facts::PathFacts;
 
@@ -39,10 +40,11 @@ pub(super) fn qualify(
             ));
             continue;
         }
-        let notes = vec![
+        let mut notes = vec![
             format!("It passes while {sender} has resolved {list} to this address."),
             format!("Otherwise: {}", path.end),
         ];
+        notes.extend(opened.http.filters.iter().flat_map(entries));
         *path = PathFacts {
             is_open: true,
             end: "Not known: the verdict depends on a domain name.".to_owned(),

@@ -17,10 +17,12 @@ use weft_compiler::pipeline::DatapathKind;
 use weft_compiler::tap::SynProbe;
 use weft_expr::{Action, Backend, NatSide, Packet, Pipeline, Replacement, Symbol};
 use weft_schema::internal::held::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy, Nat};
+use weft_schema::internal::http::ticket_of;
 use weft_schema::internal::{PASSTHRU, SOURCE_RANGES, cilium};
 use weft_schema::{Table as _, keys};
 
 use super::Sending;
+use super::http::pass_proxy;
 use super::routing::{self, NextHop};
 use crate::directory::{
     Directory, Named, balancer_name, balancer_title, host_of, ips_of, name_of, policy_of,
@@ -239,7 +241,9 @@ impl<'a> Walk<'a> {
             at.balancer = Some(balancer);
         }
         if let (Some(acl), Some(rule)) = (self.directory.acls.get(&owner.uuid), rule) {
+            pass_proxy(&mut at.path, acl);
             let verb = match acl.action.as_str() {
+                "drop" if ticket_of(acl).is_some() => "sent to the proxy",
                 "drop" | "reject" => {
                     at.denied_by = Some(acl);
                     "denied"

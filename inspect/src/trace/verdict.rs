@@ -10,6 +10,7 @@ use std::sync::Arc;
 use weft_compiler::Compiler;
 use weft_compiler::internal::{Event, Outcome, trace_domain_names, trace_with_holders};
 use weft_schema::internal::PortRow;
+use weft_schema::internal::http::ticket_of;
 use weft_schema::keys;
 
 use super::{Sending, Unsent, locate, packet, paths};
@@ -130,6 +131,7 @@ fn verdict_of(outcome: &Outcome, directory: &Directory) -> Option<(Verdict, Vec<
             acl: acl.name_or_uuid(),
         };
         match acl.action.as_str() {
+            "drop" if ticket_of(acl).is_some() => rules.push(rule),
             "drop" | "reject" => return Some((Verdict::Denied, vec![rule])),
             "pass" => {}
             _ => rules.push(rule),

@@ -7,6 +7,7 @@ use weft_inspect::internal::{Opening, trace_all};
 use weft_northd::internal::{CiliumFinding, Row, Trial};
 use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::internal::held::Acl;
+use weft_schema::internal::http;
 use weft_schema::{keys, service::host_port};
 
 use super::assertions::checked;
@@ -14,7 +15,7 @@ use super::*;
 
 /// The verdicts that weft gives instead, by a part of their case's title. docs/reference/cilium.md
 /// has the reasons.
-const DIFFERENCES: [(&str, &str); 9] = [
+const DIFFERENCES: [(&str, &str); 7] = [
     ("Two kinds of peers", "deny-egress deny-egress"),
     ("A denial applies to the own host", "allow"),
     (
@@ -24,8 +25,6 @@ const DIFFERENCES: [(&str, &str); 9] = [
     ("An error in one of specs", "deny-ingress"),
     ("A denial ignores toServices", "allow allow allow"),
     ("ICMP beside ports", "deny-ingress"),
-    ("=== HTTP\n", "deny-ingress deny-ingress allow"),
-    ("HTTP for all peers", "allow deny-ingress"),
     ("HTTP needs the protocol TCP", "deny-ingress"),
 ];
 
@@ -150,7 +149,8 @@ fn traced(rows: &[Row], openings: &[Opening]) -> Vec<&'static str> {
     let verdicts = trace_all(updates.collect(), openings)
         .into_iter()
         .map(|fate| {
-            let denial = acls(rows).find(|it| fate.acls.contains(&it.uuid) && it.action == "drop");
+            let mut met = acls(rows).filter(|it| fate.acls.contains(&it.uuid));
+            let denial = met.find(|it| it.action == "drop" && http::ticket_of(it).is_none());
             match (fate.is_delivered, denial) {
                 (true, None) => "allow",
                 (false, Some(acl)) if acl.direction == "from-lport" => "deny-egress",
@@ -265,8 +265,13 @@ fn a_guard_sees_rules_for_unknown_pods_for_patterns_and_for_other_types_of_icmp(
         ("toEntities: [kube-apiserver]", 3, "Only a cluster shows"),
         (
             "toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{}]}}]",
+            1,
+            "allowed by CiliumNetworkPolicy shop/p, egress[0]",
+        ),
+        (
+            "toPorts: [{ports: [{port: '80', protocol: TCP}], serverNames: [shop]}]",
             0,
-            "does not filter HTTP",
+            "weft reads no TLS",
         ),
     ] {
         let (cluster, change) = (
@@ -276,5 +281,34 @@ fn a_guard_sees_rules_for_unknown_pods_for_patterns_and_for_other_types_of_icmp(
         let answer = Preview::new(&cluster, change).answer(&Record::None, guard, &[]);
         let text = answer.text(Layout::default());
         assert!(answer.exit as u8 == exit && text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn guards_see_http_rules_that_an_open_connection_gains_or_loses() {
+    let with = |rules: &str| {
+        let ports =
+            format!("{{ports: [{{port: '80', protocol: TCP}}], rules: {{http: [{rules}]}}}}");
+        cilium(&format!("egress: [{{toPorts: [{ports}]}}]"))
+    };
+    let (get, post) = ("{method: GET}", "{method: POST}");
+    for (before, after, may_open, may_close) in [
+        ("", get, false, true),
+        (get, "", true, false),
+        (get, post, true, true),
+        ("", "{}", false, false),
+    ] {
+        let cluster = shop(&with(before));
+        for (opening, is_in_doubt) in [(true, may_open), (false, may_close)] {
+            let guard = Guard {
+                opening,
+                closing: !opening,
+            };
+            let preview = Preview::new(&cluster, apply(&with(after)));
+            let answer = preview.answer(&Record::None, guard, &[]);
+            let text = answer.text(Layout::default());
+            let exit = if is_in_doubt { 3 } else { 0 };
+            assert_eq!(answer.exit as u8, exit, "{before} to {after}: {text}");
+        }
     }
 }

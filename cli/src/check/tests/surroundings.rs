@@ -188,11 +188,17 @@ fn only_a_refused_part_of_an_enforced_cilium_policy_stops_the_installation() {
             json!({"toPorts": [{"ports": [{"port": "443"}], "serverNames": ["a"]}]}),
         )
     };
+    let http: Change = |it| {
+        let ports = json!([{"port": "80", "protocol": "TCP"}]);
+        let rules = json!({"http": [{"method": "GET"}]});
+        with(it, json!({"toPorts": [{"ports": ports, "rules": rules}]}))
+    };
     let field = "CiliumNetworkPolicy shop/p: spec.egress[0].toPorts[0].serverNames";
     for (change, set, problems, part) in [
         (named, "", 0, "weft can enforce 1 Cilium policy object"),
         (named, "", 0, "--set config.clusterName=east"),
         (named, "", 0, "enable-policy: always"),
+        (http, "", 0, "weft can enforce 1 Cilium policy object"),
         (refused, "", 1, field),
         (refused, "config.ciliumPolicies=report", 0, field),
     ] {
