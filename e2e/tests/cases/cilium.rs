@@ -134,7 +134,7 @@ pub(super) async fn names_of_cilium_open_only_outside_addresses_and_unserved_rul
         let _server = Dnsmasq::start(&dns, &records)?;
         let on = |at: u16| json!([{"ports": [{"port": (PORT + at).to_string(), "protocol": "TCP"}]}]);
         let mut filtered = on(3);
-        filtered[0]["rules"] = json!({"http": [{"method": "GET"}]});
+        filtered[0]["rules"] = json!({"kafka": [{"topic": "orders"}]});
         let sender = json!({
             "endpointSelector": {"matchLabels": {"app": "a"}},
             "egress": [
@@ -146,7 +146,7 @@ pub(super) async fn names_of_cilium_open_only_outside_addresses_and_unserved_rul
             ],
             "egressDeny": [{"toEntities": ["world-ipv6"], "toPorts": on(2)}],
         });
-        lab.expect("weft does not filter HTTP requests");
+        lab.expect("weft has no such proxy");
         install(lab, &format!("{manifests}\n---\n{}", policy(vec![sender])), 0).await?;
         let mut ways = Vec::new();
         for (at, family) in Family::ALL.into_iter().enumerate() {
@@ -162,7 +162,7 @@ pub(super) async fn names_of_cilium_open_only_outside_addresses_and_unserved_rul
         answers(&denied, 1, &["denies it in specs[0].egressDeny[0]"]).await?;
         let refused = ["denies it in specs[0].egress[4]", "cannot enforce"];
         answers(&format!("trace shop/a shop/b:{}", PORT + 3), 1, &refused).await?;
-        answers("status", 0, &["specs[0].egress[4].toPorts[0].rules.http"]).await?;
+        answers("status", 0, &["specs[0].egress[4].toPorts[0].rules.kafka"]).await?;
         hosts.stop(lab).await
     })
     .await

@@ -384,7 +384,7 @@ spec: {{nodeName: {node}, containers: [{{name: main, image: none}}]}}
 }
 
 /// Restarts weft with another value of the setting, and sets the nodes up one after the other.
-async fn change_to(lab: &mut Lab, encapsulation: &str) -> Result<()> {
+pub(super) async fn change_to(lab: &mut Lab, encapsulation: &str) -> Result<()> {
     let option = format!("--encapsulation={encapsulation}");
     let probe = format!("--probe-interval={}", scaled(PATIENCE).as_secs());
     let options = [

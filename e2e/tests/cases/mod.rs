@@ -39,6 +39,7 @@ mod health_check;
 mod holders;
 mod host;
 mod host_routes;
+mod http;
 mod identities;
 mod inspect;
 mod kubevirt;
@@ -306,6 +307,11 @@ cases! {
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts.heavy("random").more_seconds(180),
     policy_model::random_policies_have_the_same_effect_without_identities.heavy("random"),
     policy_model::random_policies_of_all_kinds_combine_as_the_model_predicts.heavy("random").more_seconds(240),
+    http::ingress_rules_filter_the_requests_of_pods_and_outside_clients.datapath(),
+    http::egress_rules_filter_requests_to_the_outside_and_confine_the_proxy.datapath(),
+    http::rules_at_both_ends_apply_over_vxlan.datapath(),
+    http::rules_at_both_ends_apply_without_encapsulation.datapath(),
+    http::connections_follow_their_rules_and_replicas_also_without_a_controller.datapath(),
     cilium::each_entity_matches_its_own_peers_also_through_a_node_port,
     cilium::dns_rules_add_up_and_each_query_of_a_connection_is_filtered.datapath(),
     cilium::names_of_cilium_open_only_outside_addresses_and_unserved_rules_drop,

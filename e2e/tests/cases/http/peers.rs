@@ -1,0 +1,207 @@
+//! The programs of the cases for HTTP rules: a small server, its client, and weft's proxy.
+
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use socket2::SockRef;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use weft_cni::netns::Netns;
+use weft_fabric::patience::scaled;
+use weft_fabric::probe::Family;
+
+use crate::cases::inspect::eventually;
+use crate::cases::lab::{Lab, PATIENCE, address, sh, weft};
+
+/// `weft proxy` in a pod. It is killed when this is dropped.
+pub(super) struct Proxy {
+    _process: Child,
+}
+
+impl Proxy {
+    /// Prepares a pod of weft's namespace as its init container does, and waits until it is ready.
+    pub(super) async fn start(lab: &Lab, pod: &str, direction: &str) -> Result<Proxy> {
+        let pod = lab.await_pod(&format!("weft-system/{pod}")).await?;
+        let script = include_str!("../../../../manifests/base/proxy.sh");
+        // Only pods without encapsulation have the MTU of the nodes.
+        let is_direct = pod.attached().mtu == 1500;
+        let setting = if is_direct { "ENCAPSULATION=none" } else { "" };
+        sh(
+            pod.netns(),
+            &format!(
+                "{setting}
+{script}"
+            ),
+        )?;
+        let mut command =
+            Command::from(weft(&["proxy", "--direction", direction, "--rules", RULES]));
+        command.kill_on_drop(true);
+        let runtime = tokio::runtime::Handle::current();
+        let process = pod.netns().run(|| {
+            let _entered = runtime.enter();
+            command.spawn()
+        })??;
+        let readiness = SocketAddr::new(address(&pod, Family::Ipv4)?, READINESS);
+        eventually(async || Client::connect(pod.netns(), readiness).await).await?;
+        Ok(Proxy { _process: process })
+    }
+}
+
+/// Replies to each request with the client's address and enough bytes for several packets.
+pub(super) struct Server {
+    _task: JoinSet<()>,
+}
+
+impl Server {
+    pub(super) fn start(netns: &Netns, port: u16) -> Result<Server> {
+        let listener =
+            netns.run(|| std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)))??;
+        listener.set_nonblocking(true)?;
+        let (listener, mut task) = (TcpListener::from_std(listener)?, JoinSet::new());
+        task.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, from)) = listener.accept().await {
+                connections.spawn(serve(BufReader::new(stream), from.ip().to_canonical()));
+            }
+        });
+        Ok(Server { _task: task })
+    }
+}
+
+async fn serve(mut stream: BufReader<TcpStream>, client: IpAddr) -> Result<()> {
+    loop {
+        read_head(&mut stream).await?;
+        let body = format!("{client} {}", "-".repeat(8000));
+        let reply = format!(
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        stream.write_all(reply.as_bytes()).await?;
+    }
+}
+
+/// One connection with HTTP/1.1.
+pub(super) struct Client(BufReader<TcpStream>, SocketAddr);
+
+impl Client {
+    pub(super) async fn connect(from: &Netns, to: SocketAddr) -> Result<Client> {
+        let connected = timeout(scaled(PATIENCE), socket(from, to)?.connect(to)).await;
+        let stream = connected.with_context(|| format!("connect to {to}"))??;
+        Ok(Client(BufReader::new(stream), to))
+    }
+
+    /// Sends a request, and compares the status. If it is 200, the server must have seen `client`.
+    pub(super) async fn expect(
+        &mut self,
+        path: &str,
+        status: u16,
+        client: Option<IpAddr>,
+    ) -> Result<()> {
+        let request = format!("GET {path} at {}", self.1);
+        let (head, body) = self.get(path).await.context(request.clone())?;
+        ensure!(
+            head.starts_with(&format!("http/1.1 {status} ")),
+            "{request}: {head}"
+        );
+        let seen = body.split(' ').next().and_then(|it| it.parse().ok());
+        ensure!(
+            status != 200 || client.is_none() || seen == client,
+            "{request} came from {seen:?}"
+        );
+        Ok(())
+    }
+
+    /// Sends a request, to which the other end must reply with a reset.
+    pub(super) async fn expect_reset(&mut self) -> Result<()> {
+        match self.get("/b").await {
+            Ok((head, _)) => bail!("the connection is still open: {head}"),
+            Err(error) => match error.downcast_ref::<std::io::Error>().map(|it| it.kind()) {
+                Some(ErrorKind::ConnectionReset) => Ok(()),
+                _ => Err(error.context("expected a reset")),
+            },
+        }
+    }
+
+    async fn get(&mut self, path: &str) -> Result<(String, String)> {
+        let stream = &mut self.0;
+        let exchange = async {
+            stream
+                .write_all(format!("GET {path} HTTP/1.1\r\nHost: web\r\n\r\n").as_bytes())
+                .await?;
+            let head = read_head(stream).await?;
+            let length = head
+                .lines()
+                .find_map(|it| it.strip_prefix("content-length: "));
+            let mut body = vec![0; length.context("no length")?.parse()?];
+            stream.read_exact(&mut body).await?;
+            Ok((head, String::from_utf8(body)?))
+        };
+        timeout(scaled(PATIENCE), exchange).await?
+    }
+}
+
+/// Sends one request on a new connection, and compares its status.
+pub(super) async fn must_get(from: &Netns, to: SocketAddr, path: &str, status: u16) -> Result<()> {
+    Client::connect(from, to)
+        .await?
+        .expect(path, status, None)
+        .await
+}
+
+/// Returns whether a connection opens within [`SILENCE`].
+pub(super) async fn connects(from: &Netns, to: SocketAddr) -> Result<bool> {
+    Ok(opens(socket(from, to)?, to).await)
+}
+
+/// Like [`connects`], for a second leg from a foreign address, as a proxy in this pod opens it.
+pub(super) async fn opens_second_leg(proxy: &Netns, from: IpAddr, to: SocketAddr) -> Result<bool> {
+    let socket = socket(proxy, to)?;
+    let options = SockRef::from(&socket);
+    match from {
+        IpAddr::V4(_) => options.set_ip_transparent_v4(true)?,
+        IpAddr::V6(_) => options.set_ip_transparent_v6(true)?,
+    }
+    options.set_mark(SECOND_LEG)?;
+    socket.bind((from, 0).into())?;
+    Ok(opens(socket, to).await)
+}
+
+async fn opens(socket: TcpSocket, to: SocketAddr) -> bool {
+    matches!(
+        timeout(scaled(SILENCE), socket.connect(to)).await,
+        Ok(Ok(_))
+    )
+}
+
+fn socket(netns: &Netns, to: SocketAddr) -> Result<TcpSocket> {
+    Ok(netns.run(|| match to.is_ipv4() {
+        true => TcpSocket::new_v4(),
+        false => TcpSocket::new_v6(),
+    })??)
+}
+
+/// Returns the lines up to the empty one, in lower case.
+async fn read_head(stream: &mut BufReader<TcpStream>) -> Result<String> {
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        ensure!(
+            stream.read_line(&mut head).await? > 0,
+            "closed after {head:?}"
+        );
+    }
+    Ok(head.to_ascii_lowercase())
+}
+
+/// The file that weft writes and the proxies read.
+pub(super) const RULES: &str = "/run/weft/http-rules.json";
+/// The port of the proxy's readiness probe.
+const READINESS: u16 = 8099;
+/// The mark of the proxy's sockets for second legs.
+const SECOND_LEG: u32 = 2;
+/// Time after which a connection counts as dropped. It includes a second SYN.
+const SILENCE: Duration = Duration::from_millis(2500);
