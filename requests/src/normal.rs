@@ -48,9 +48,9 @@ pub struct Normal<'a> {
     pub fields: Vec<Field<'a>>,
     /// The framing of the body.
     pub framing: Framing,
-    /// Whether the client asks for a WebSocket.
+    /// True if the client asks for a WebSocket.
     pub is_websocket: bool,
-    /// Whether the client closes the connection after this request.
+    /// True if the client closes the connection after this request.
     pub is_last: bool,
 }
 
@@ -87,7 +87,7 @@ pub fn normalise<'a>(
     })
 }
 
-/// Returns the items of all headers with this name, whose values are lists with commas.
+/// Returns the items of all headers with this name. Their values are lists with commas.
 pub fn tokens<'a>(fields: &[Field<'a>], name: &str) -> impl Iterator<Item = &'a [u8]> {
     let lists = fields.iter().filter(move |field| field.is(name));
     lists

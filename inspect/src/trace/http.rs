@@ -32,7 +32,8 @@ pub(super) fn pass_proxy(path: &mut PathFacts, acl: &AclRow) {
     }
 }
 
-/// Changes a delivered path with filters. It fails without a proxy, and else depends on the request.
+/// Changes a delivered path with filters. It fails without a proxy, and else depends on the
+/// request.
 pub(super) fn qualify(path: &mut PathFacts, directory: &Directory) {
     let filters = std::mem::take(&mut path.http.filters);
     if !path.is_delivered || filters.is_empty() {

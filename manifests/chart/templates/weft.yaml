@@ -532,7 +532,7 @@ data:
     #   first    0e:77 and the ticket         the ticket    0e:78:00:00:00:01
     #   second   0e:78:00:00:00:02            2             0e:78:00:00:00:02
     #
-    # A packet from 0e:79:00:00:00:00 belongs to a first leg whose ticket has changed, and gets a reset.
+    # A packet from 0e:79:00:00:00:00 belongs to a first leg with a changed ticket, and gets a reset.
     set -eu
     ticket=0x80000000/0x80000000
 

@@ -6,9 +6,10 @@
 //!   egress:   client ─▶ ACLs ═first leg═▶ proxy ═second leg═▶ ACLs again ─▶ network
 //! ```
 //!
-//! Both *legs* pass the node of the pod with the rule, and no address is translated. The proxy opens
-//! the second leg from the client's address, with a neighbouring port. Each leg of each direction
-//! has a conntrack zone, whose label stores the *replica* of the proxy that has the connection.
+//! Both *legs* pass the node of the pod with the rule, and no address is translated. The proxy
+//! opens the second leg from the client's address, with a neighbouring port. Each leg of each
+//! direction has a conntrack zone, whose label stores the *replica* of the proxy that has the
+//! connection.
 //!
 //! ```text
 //!   the pod's node                                                  a replica's node
@@ -28,8 +29,8 @@
 //! server as the second leg would.
 //!
 //! Invariants: only a packet that an ACL has allowed enters the detour, and only a replica's port
-//! returns one. Even a faulty proxy can only reply on a known first leg, reach the ports with ingress
-//! rules, and open connections that the egress rules of a client send to it anyway.
+//! returns one. Even a faulty proxy can only reply on a known first leg, reach the ports with
+//! ingress rules, and open connections that the egress rules of a client send to it anyway.
 
 mod legs;
 mod pod;

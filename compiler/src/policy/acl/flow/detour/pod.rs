@@ -192,8 +192,8 @@ impl Pod {
     }
 }
 
-/// Adds a flow for each ticket, which passes the first legs that have begun with it. OpenFlow cannot
-/// compare two fields. Pods with the same ticket share its flow.
+/// Adds a flow for each ticket, which passes the first legs that have begun with it. OpenFlow
+/// cannot compare two fields. Pods with the same ticket share its flow.
 fn keep_tickets(add: &mut impl AddPhysical, direction: Direction, tickets: &BTreeSet<u32>) {
     for ticket in tickets.iter().copied() {
         let matches = valid_first_leg(direction)

@@ -1,8 +1,8 @@
 //! The numbers, MACs and zones of the [detour](super).
 //!
 //! Between nodes, a packet has the datapath key 0 and a [`Purpose`]. Its ingress port is the number
-//! of its replica. Its destination MAC has the ticket or the leg, because VXLAN needs the source MAC
-//! for the purpose. The replica's node moves that value into the source MAC.
+//! of its replica. Its destination MAC has the ticket or the leg, because VXLAN needs the source
+//! MAC for the purpose. The replica's node moves that value into the source MAC.
 //!
 //! Must not: change a value. Nodes of two versions exchange them, and `manifests/base/proxy.sh`
 //! compares the MACs.
