@@ -8,13 +8,18 @@
 
 mod peers;
 
+use std::cell::Cell;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use futures::future::{try_join, try_join_all};
 use serde_json::{Value, json};
+use weft_e2e::internal::{DNS_MANIFESTS, Dnsmasq};
 use weft_fabric::probe::Family;
 
 use self::peers::{Client, Proxy, RULES, Server, must_get};
+use super::domain_names::{must_resolve, record};
 use super::encapsulation::{change_to, uninstall};
 use super::host::{Hosts, outside_of};
 use super::inspect::{answers, answers_to, eventually};
@@ -150,7 +155,7 @@ pub(super) async fn egress_rules_filter_requests_to_the_outside_and_confine_the_
         let legs = attempts
             .iter()
             .map(|it| peers::opens_second_leg(it.0.netns(), it.1, it.2.into()));
-        let opened = futures::future::try_join_all(legs).await?;
+        let opened = try_join_all(legs).await?;
         ensure!(
             opened.iter().eq(attempts.iter().map(|it| &it.3)),
             "{opened:?}"
@@ -232,6 +237,92 @@ pub(super) async fn connections_follow_their_rules_and_replicas_also_without_a_c
             &["no replica of weft-proxy-ingress is ready"],
         )
         .await
+    })
+    .await
+}
+
+pub(super) async fn rules_for_a_domain_name_filter_the_requests_to_its_addresses() -> Result<()> {
+    let mut pods = cluster(&[("out-2", "n2")]);
+    let metadata = json!({"name": "dns", "namespace": "kube-system", "labels": {"app": "dns"}});
+    pods.push(
+        json!({"kind": "Pod", "metadata": metadata, "spec": {"nodeName": "n1", "containers": []}}),
+    );
+    let manifests = format!("{}\n---\n{DNS_MANIFESTS}", text(&pods));
+    lab::run_as(Setting::WithHosts, 2, &manifests, async |lab| {
+        write_rules(lab)?;
+        let names = [CLIENT, "kube-system/dns", NEAR, WEB, "weft-system/out-2"];
+        let [client, dns, ..] = lab.pods(names).await?;
+        let hosts = Hosts::start(lab).await?;
+        let outside = Family::ALL.map(|family| outside_of(family).0);
+        let _dns = Dnsmasq::start(&dns, &[record("api.example.com", outside)])?;
+        let _server = Server::start(&hosts.outside, PORT)?;
+        let rules = [
+            json!({"toServices": [{"k8sService": {"serviceName": "kube-dns", "namespace": "kube-system"}}]}),
+            json!({"toFQDNs": [{"matchName": "api.example.com"}], "toPorts": to_port(PORT, "/a")}),
+            json!({"toFQDNs": [{"matchPattern": "*.example.com"}], "toPorts": to_port(PORT, "/b")}),
+        ];
+        install(lab, &format!("{manifests}\n---\n{}", policy("client", "egress", &rules)), 0).await?;
+        let _proxy = Proxy::start(lab, "out-2", "egress").await?;
+        let is_open = peers::connects(client.netns(), (outside[0], PORT).into()).await?;
+        ensure!(!is_open, "it connects before it has resolved the name");
+        for (family, address) in Family::ALL.into_iter().zip(outside) {
+            eventually(async || must_resolve(&client, "api.example.com", family).await).await?;
+            let mut connection = Client::connect(client.netns(), (address, PORT).into()).await?;
+            for (path, status) in [("/a", 200), ("/secret", 403), ("/b", 200)] {
+                connection.expect(path, status, None).await?;
+            }
+        }
+        hosts.stop(lab).await
+    })
+    .await
+}
+
+pub(super) async fn a_rollout_of_the_proxy_fails_no_request() -> Result<()> {
+    let mut pods = cluster(&[("in-1", "n1"), ("in-2", "n2")]);
+    set_ready(&mut pods, "in-2", false);
+    lab::run(2, &text(&pods), async |lab| {
+        write_rules(lab)?;
+        lab.expect("node ports are not served without hosts");
+        let names = [CLIENT, NEAR, WEB, "weft-system/in-1", "weft-system/in-2"];
+        let [client, _, web, ..] = lab.pods(names).await?;
+        let _server = Server::start(web.netns(), PORT)?;
+        let rules = || {
+            [policy(
+                "web",
+                "ingress",
+                &[json!({"toPorts": to_port(PORT, "/a")})],
+            )]
+        };
+        apply(lab, &pods, rules(), 0).await?;
+        let old = Proxy::start(lab, "in-1", "ingress").await?;
+        let (lab, is_done) = (&*lab, Cell::new(false));
+        // Kubernetes signals the old replica and marks its pod at the same time.
+        let rollout = async {
+            let new = Proxy::start(lab, "in-2", "ingress").await?;
+            set_ready(&mut pods, "in-2", true);
+            apply(lab, &pods, rules(), 1).await?;
+            set_ready(&mut pods, "in-1", false);
+            try_join(old.terminate(), apply(lab, &pods, rules(), 2)).await?;
+            is_done.set(true);
+            anyhow::Ok(new)
+        };
+        let to = SERVICE[0].parse()?;
+        let mut kept = Client::connect(client.netns(), to).await?;
+        let requests = async {
+            let (mut renewals, mut ticks) = (0, tokio::time::interval(Duration::from_millis(50)));
+            while !is_done.get() {
+                ticks.tick().await;
+                must_get(client.netns(), to, "/a", 200).await?;
+                kept.expect("/a", 200, None).await?;
+                if kept.is_closing() {
+                    (kept, renewals) = (Client::connect(client.netns(), to).await?, renewals + 1);
+                }
+            }
+            anyhow::Ok(renewals)
+        };
+        let (_new, renewals) = try_join(rollout, requests).await?;
+        ensure!(renewals > 0, "the old replica has not ended its connection");
+        kept.expect("/secret", 403, None).await
     })
     .await
 }

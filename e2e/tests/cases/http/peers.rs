@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use socket2::SockRef;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -20,7 +22,7 @@ use crate::cases::lab::{Lab, PATIENCE, address, sh, weft};
 
 /// `weft proxy` in a pod. It is killed when this is dropped.
 pub(super) struct Proxy {
-    _process: Child,
+    process: Child,
 }
 
 impl Proxy {
@@ -48,7 +50,16 @@ impl Proxy {
         })??;
         let readiness = SocketAddr::new(address(&pod, Family::Ipv4)?, READINESS);
         eventually(async || Client::connect(pod.netns(), readiness).await).await?;
-        Ok(Proxy { _process: process })
+        Ok(Proxy { process })
+    }
+
+    /// Sends SIGTERM, and waits until the proxy has ended.
+    pub(super) async fn terminate(mut self) -> Result<()> {
+        let id = self.process.id().context("the proxy has ended")?;
+        kill(Pid::from_raw(id.try_into()?), Signal::SIGTERM)?;
+        let status = timeout(scaled(PATIENCE), self.process.wait()).await??;
+        ensure!(status.success(), "the proxy has ended with {status}");
+        Ok(())
     }
 }
 
@@ -86,13 +97,26 @@ async fn serve(mut stream: BufReader<TcpStream>, client: IpAddr) -> Result<()> {
 }
 
 /// One connection with HTTP/1.1.
-pub(super) struct Client(BufReader<TcpStream>, SocketAddr);
+pub(super) struct Client {
+    stream: BufReader<TcpStream>,
+    to: SocketAddr,
+    is_closing: bool,
+}
 
 impl Client {
     pub(super) async fn connect(from: &Netns, to: SocketAddr) -> Result<Client> {
         let connected = timeout(scaled(PATIENCE), socket(from, to)?.connect(to)).await;
         let stream = connected.with_context(|| format!("connect to {to}"))??;
-        Ok(Client(BufReader::new(stream), to))
+        Ok(Client {
+            stream: BufReader::new(stream),
+            to,
+            is_closing: false,
+        })
+    }
+
+    /// Returns whether the last reply was the final one of this connection.
+    pub(super) fn is_closing(&self) -> bool {
+        self.is_closing
     }
 
     /// Sends a request, and compares the status. If it is 200, the server must have seen `client`.
@@ -102,12 +126,13 @@ impl Client {
         status: u16,
         client: Option<IpAddr>,
     ) -> Result<()> {
-        let request = format!("GET {path} at {}", self.1);
+        let request = format!("GET {path} at {}", self.to);
         let (head, body) = self.get(path).await.context(request.clone())?;
         ensure!(
             head.starts_with(&format!("http/1.1 {status} ")),
             "{request}: {head}"
         );
+        self.is_closing = head.contains("connection: close");
         let seen = body.split(' ').next().and_then(|it| it.parse().ok());
         ensure!(
             status != 200 || client.is_none() || seen == client,
@@ -128,7 +153,7 @@ impl Client {
     }
 
     async fn get(&mut self, path: &str) -> Result<(String, String)> {
-        let stream = &mut self.0;
+        let stream = &mut self.stream;
         let exchange = async {
             stream
                 .write_all(format!("GET {path} HTTP/1.1\r\nHost: web\r\n\r\n").as_bytes())
