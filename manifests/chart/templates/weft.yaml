@@ -599,7 +599,8 @@ data:
         setting ipv4/fwmark_reflect 1
         setting ipv4/conf/all/rp_filter 0
         setting ipv4/conf/eth0/rp_filter 0
-        routes -4 169.254.77.
+        # The pod's own gateway is 169.254.77.1, and must keep its MAC.
+        routes -4 169.254.77.8
         rule -4 121 from 0.0.0.0/32 lookup main
         rule -4 130 iif lo lookup 102
     fi

@@ -48,8 +48,12 @@ impl Proxy {
             let _entered = runtime.enter();
             command.spawn()
         })??;
-        let readiness = SocketAddr::new(address(&pod, Family::Ipv4)?, READINESS);
-        eventually(async || Client::connect(pod.netns(), readiness).await).await?;
+        // From another pod, because the prepared one must still work with its own addresses.
+        let prober = lab.await_pod("shop/near").await?;
+        for family in Family::ALL {
+            let readiness = SocketAddr::new(address(&pod, family)?, READINESS);
+            eventually(async || Client::connect(prober.netns(), readiness).await).await?;
+        }
         Ok(Proxy { process })
     }
 

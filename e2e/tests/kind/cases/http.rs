@@ -27,7 +27,7 @@ pub(crate) fn an_http_rule_starts_the_proxy_and_limits_requests(cluster: &Cluste
     // Prints the status of a request to each target. The servers have only /cgi-bin/name.
     let statuses = |path: &str| {
         let each = targets.iter().map(|target| {
-            format!("wget -S -T 3 -O /dev/null 'http://{target}{path}' 2>&1 | sed -n 's|^ *HTTP/1.. \\([0-9]*\\).*|\\1|p'\n")
+            format!("timeout 3 wget -S -O /dev/null 'http://{target}{path}' 2>&1 | sed -n 's|^ *HTTP/1.. \\([0-9]*\\).*|\\1|p'\n")
         });
         cluster.in_pod("shop", &client.pod, &each.collect::<String>())
     };
