@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart manifests/chart/profiles.yaml -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'lab/*' -not -path 'simulator/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn fuzz fmt lint api docs nightly clean
+.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn bench-proxy fuzz fmt lint api docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -90,6 +90,10 @@ bench: build plugin ## the measurements behind the numbers in docs/performance (
 	@$(if $(filter-out record,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench record)
 	@$(if $(filter-out peers,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench peers)
 	@$(if $(filter largest,$(BENCH)),$(SETUP) build fabric test vm -- cargo xtask vm -- target/release/weft-bench largest)
+	@$(if $(BENCH),,$(MAKE) --no-print-directory bench-proxy)
+
+bench-proxy: ## the processor time and the latency of the proxy for HTTP rules, beside HAProxy
+	@$(SETUP) build servers -- cargo run --release --locked --package weft-proxy --example beside_haproxy --target-dir target
 
 bench-scale: build ## how weft grows from 125 to 5,000 simulated nodes (SCALE="--nodes 125,250" passes options, SCALE=--help lists them)
 	@$(SETUP) build -- cargo build --release --locked --quiet --package weft-bench-scale --target-dir target

@@ -14,7 +14,7 @@
 # conformance: Kubernetes' own tests, built with Go.
 # ovn: the daemons that measurements compare weft with.
 # apiserver: etcd and kube-apiserver.      debian: the tools that install a newer Debian into a folder.
-# servers: nginx, Go and Node.js, whose HTTP servers the proxy is tested with.
+# servers: the HTTP programs that the proxy is tested and measured with.
 #
 # It runs on Debian and Ubuntu (apt), as root or with sudo. It needs no input, skips installed programs and starts no
 # daemon. This is the only logic outside Rust, because Rust may not be installed yet.
@@ -238,6 +238,8 @@ case $jobs in *" servers "*)
     want nginx nginx
     want go golang-go
     want node nodejs
+    want haproxy haproxy
+    want h2load nghttp2-client
     ;;
 esac
 case $jobs in *" kind "*)
