@@ -235,7 +235,7 @@ const IS_LATE: u32 = 1 << 2;
 const TCP: u8 = 6;
 /// Bits of `tcp_flags`.
 const FIN: u16 = 1;
-const SYN: u16 = 1 << 1;
+pub(crate) const SYN: u16 = 1 << 1;
 pub(crate) const RST: u16 = 1 << 2;
 pub(crate) const ACK: u16 = 1 << 4;
 /// Bits of `ct_state` for tracked packets: a reply, a new connection, a known connection, and an

@@ -17,6 +17,7 @@ use crate::pipeline::register::{FLAGS, detour, mode};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{GroupId, TableId, priority, table};
 use crate::policy::acl::flow::reply::{in_mode, set_mode};
+use crate::service::balancer::flow::{ACK, SYN};
 
 pub(super) fn compile(add: &mut impl AddPhysical, direction: Direction) {
     begin(add, direction);
@@ -30,8 +31,8 @@ pub(super) fn compile(add: &mut impl AddPhysical, direction: Direction) {
         let look_up = vec![Leg::First.look_up(direction, table::FROM_PROXY)];
         add(table::TUNNEL_IN, priority::NO_DATAPATH, reply, look_up);
     }
-    let (request, onwards) = (Leg::Second.returned(direction), table::FROM_PROXY);
-    let onwards = vec![resubmit(onwards)];
+    let request = Leg::Second.returned(direction);
+    let onwards = vec![resubmit(table::FROM_PROXY)];
     add(table::TUNNEL_IN, priority::NO_DATAPATH, request, onwards);
     if direction == Direction::Egress {
         release_second_leg(add);
@@ -132,7 +133,3 @@ fn release_second_leg(add: &mut impl AddPhysical) {
 pub(super) trait AddPhysical: FnMut(TableId, u16, Match, Vec<Action>) {}
 
 impl<F: FnMut(TableId, u16, Match, Vec<Action>)> AddPhysical for F {}
-
-/// Bits of `tcp_flags`.
-const SYN: u16 = 1 << 1;
-const ACK: u16 = 1 << 4;

@@ -13,7 +13,7 @@ use weft_expr::Masked;
 use weft_schema::internal::http::Direction;
 
 use super::legs::{AddPhysical, valid_first_leg};
-use super::replicas::{group_named, lead_to};
+use super::replicas::lead_to;
 use super::wire::{
     Junction, Leg, REPLICA, TCP, number_in, show_ticket, stored_number, stored_ticket, tcp,
     to_stored_replica,
@@ -23,7 +23,7 @@ use crate::network::unit::draft::{Draft, keys_of};
 use crate::network::unit::entrance::as_sender;
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::output::physical::{families, forget_ingress_port, from_address, set_flag, to_address};
+use crate::output::physical::{forget_ingress_port, from_address, set_flag, to_address};
 use crate::pipeline::ct_state::{INVALID, REPLY, TRACKED};
 use crate::pipeline::register::{FLAGS, OFPORT, OUTPORT, detour};
 use crate::pipeline::stage::Stage;
@@ -31,6 +31,7 @@ use crate::pipeline::{OPTION_FIELD, priority, table};
 use crate::policy::acl::flow::port::terms_of;
 use crate::policy::acl::model::Conditions;
 use crate::policy::domain_name::rule::SendingPort;
+use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows of the port with this UUID. It has none without a node or a router, so its
 /// connections with HTTP rules fail.
@@ -83,7 +84,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) ->
         }
         keep_tickets(&mut draft.physical_flows(&here), direction, &tickets);
         pod.intercept(&mut draft.physical_flows(&here), direction, &ports);
-        let groups = Vec::from_iter(group_named(reader, direction.replicas()).map(|it| it.uuid));
+        // Without the group's row, so that a new replica does not recompile each pod.
+        let groups =
+            Vec::from_iter(reader.first(cell::PortGroupsNamed(direction.replicas().into())));
         let switches = Vec::new();
         let replicas = NodeSet::Grouped { groups, switches };
         for (_, address) in port.ips() {
@@ -137,14 +140,12 @@ impl Pod {
             }
         }
         // "Destination unreachable" and "packet too big".
-        let [ipv4, ipv6] = families();
         for (family, protocol, (field, kind)) in [
-            (&ipv4, 1u8, (Field::IcmpType, 3u8)),
-            (&ipv6, 58, (Field::Icmpv6Type, 1)),
-            (&ipv6, 58, (Field::Icmpv6Type, 2)),
+            (IP4, 1u8, (Field::IcmpType, 3u8)),
+            (IP6, 58, (Field::Icmpv6Type, 1)),
+            (IP6, 58, (Field::Icmpv6Type, 2)),
         ] {
-            let received = self.port.received();
-            let error: Match = received.iter().chain(family.iter()).copied().collect();
+            let error = self.port.received().exact(Field::EthType, family);
             let error = error.exact(Field::IpProto, protocol).exact(field, kind);
             look_up(of_errors, rank, error);
         }

@@ -61,7 +61,7 @@ pub(super) fn compile(
     draft.group(&Scope::on(users.clone()), group);
 }
 
-pub(super) fn group_named(reader: &mut Reader<'_>, name: &str) -> Option<Arc<PortGroup>> {
+fn group_named(reader: &mut Reader<'_>, name: &str) -> Option<Arc<PortGroup>> {
     let group = reader.first(cell::PortGroupsNamed(Arc::from(name)))?;
     reader.read(cell::PortGroupRow(group)).cloned()
 }

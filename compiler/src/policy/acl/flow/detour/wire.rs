@@ -12,10 +12,11 @@ use weft_schema::internal::http::Direction;
 
 use crate::edge::holder::flow::Purpose;
 use crate::output::lowering::resubmit;
-use crate::output::physical::{families, set_flag};
+use crate::output::physical::set_flag;
 use crate::pipeline::register::{FLAGS, INPORT, detour};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{TableId, table, zone};
+use crate::punts::packet::{IP4, IP6};
 
 /// One of the two connections that a proxied connection consists of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -147,10 +148,8 @@ pub(super) fn to_stored_replica(mut mac: Vec<Action>) -> Vec<Action> {
 
 /// Returns a match for TCP in each family, within `matches`.
 pub(super) fn tcp(matches: &Match) -> [Match; 2] {
-    families().map(|family| {
-        let both: Match = matches.iter().chain(family.iter()).copied().collect();
-        both.exact(Field::IpProto, TCP)
-    })
+    let segments = matches.clone().exact(Field::IpProto, TCP);
+    [IP4, IP6].map(|family| segments.clone().exact(Field::EthType, family))
 }
 
 /// The register with the number of a packet's replica. Tunnels carry its lower 15 bits.
