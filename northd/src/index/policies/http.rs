@@ -172,12 +172,7 @@ impl Http {
             cut.extend(large.map(|it| Arc::clone(it.0)));
         }
         for name in &cut {
-            let is_cut = self
-                .namespaces
-                .get(name)
-                .is_some_and(|it| exceeds(it, share));
-            let bytes = share.filter(|_| is_cut).unwrap_or(NAMESPACE_BYTES);
-            let plan = self.plan(name, bytes, entries, cluster);
+            let plan = self.plan(name, self.bytes_of(name), entries, cluster);
             if let Some(namespace) = self.namespaces.get_mut(name) {
                 namespace.plan = plan;
             }
