@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tracing::warn;
 use weft_files::FolderWatch;
 use weft_northd::kubernetes::{self, Way};
+use weft_operator::internal::{RULES_KEY, RULES_MAP};
 use weft_proxy::internal::{Limits, PortMask};
 use weft_requests::internal::Rules;
 
@@ -138,14 +139,14 @@ async fn watch_file(file: &Path, documents: &mut Documents) -> Result<()> {
 
 /// Returns only if the pod has no credentials.
 async fn watch_config_map(namespace: &str, documents: &mut Documents) -> Result<()> {
-    let source = format!("ConfigMap {namespace}/{CONFIG_MAP}");
+    let source = format!("ConfigMap {namespace}/{RULES_MAP}");
     let way = Way {
         api_server: None,
         record: None,
     };
     let maps = Api::<ConfigMap>::namespaced(kubernetes::connect(&way).await?, namespace);
     // The proxy's role allows only this name, which a list must select.
-    let only = watcher::Config::default().fields(&format!("metadata.name={CONFIG_MAP}"));
+    let only = watcher::Config::default().fields(&format!("metadata.name={RULES_MAP}"));
     let mut events = watcher(maps, only).default_backoff().boxed();
     let mut exists = false;
     while let Some(event) = events.next().await {
@@ -153,9 +154,12 @@ async fn watch_config_map(namespace: &str, documents: &mut Documents) -> Result<
             Ok(watcher::Event::Init) => exists = false,
             Ok(watcher::Event::Apply(map) | watcher::Event::InitApply(map)) => {
                 exists = true;
-                let text = map.data.as_ref().and_then(|data| data.get(KEY));
+                let text = map.data.as_ref().and_then(|data| data.get(RULES_KEY));
                 let text = text.map(String::as_str);
-                documents.load(&source, text.ok_or_else(|| format!("it has no key {KEY}")));
+                documents.load(
+                    &source,
+                    text.ok_or_else(|| format!("it has no key {RULES_KEY}")),
+                );
             }
             Ok(watcher::Event::InitDone) if exists => {}
             Ok(watcher::Event::InitDone | watcher::Event::Delete(_)) => {
@@ -167,9 +171,6 @@ async fn watch_config_map(namespace: &str, documents: &mut Documents) -> Result<
     }
     anyhow::bail!("the watch of {source} has ended")
 }
-
-const CONFIG_MAP: &str = "weft-http-rules";
-const KEY: &str = "rules.json";
 
 #[cfg(test)]
 mod tests {

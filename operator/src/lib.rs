@@ -45,7 +45,7 @@ pub mod internal {
     pub use crate::egress::{EgressHolders, write_egress_status};
     pub use crate::lease::overdue_replicas;
     pub use crate::password::read_password;
-    pub use crate::proxy::ProxyObjects;
+    pub use crate::proxy::{KEY as RULES_KEY, MAP as RULES_MAP, ProxyObjects};
     pub use crate::setup::{SetupReplica, run_setup_in};
     pub use crate::stranded::stranded_pods;
 }

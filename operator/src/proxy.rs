@@ -156,9 +156,10 @@ fn failure(action: &str, error: &kube::Error) -> String {
     }
 }
 
-/// The ConfigMap that the proxy reads, and the key of the document.
-const MAP: &str = "weft-http-rules";
-const KEY: &str = "rules.json";
+/// The ConfigMap that the proxy reads.
+pub const MAP: &str = "weft-http-rules";
+/// The key of the document in that ConfigMap.
+pub const KEY: &str = "rules.json";
 /// Least number of replicas while a rule needs them. One may then fail or be drained.
 const REPLICAS: i32 = 2;
 /// Longest time until an edit is repaired or a failed write is repeated, with and without rules.
