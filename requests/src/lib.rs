@@ -1,4 +1,4 @@
-//! HTTP rules: their format, the normal form of a request, and the matcher.
+//! HTTP rules: their format, the normal form of a request, the matcher, and the record of requests.
 //!
 //! ```text
 //!   Rules ──to_json──▶ ConfigMap ──from_json──▶ Table ──┐
@@ -29,6 +29,7 @@ mod decision;
 mod entry;
 mod normal;
 mod pattern;
+mod record;
 mod rules;
 mod table;
 mod target;
@@ -42,6 +43,11 @@ pub mod internal {
     pub use crate::decision::{Decision, Request, RequestError, decide};
     pub use crate::entry::{Entry, EntryError, Header};
     pub use crate::normal::{Field, Framing, Normal, content_length, normalise, tokens};
+    pub use crate::record::Recorded;
+    pub use crate::record::replay::{Replay, Share};
+    pub use crate::record::report::{Report, Reported};
+    pub use crate::record::shape::path_pattern;
+    pub use crate::record::tree::Requests;
     pub use crate::rules::{Rule, Rules, RulesError};
     pub use crate::table::Table;
     pub use crate::target::Refusal;

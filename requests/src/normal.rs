@@ -153,7 +153,7 @@ fn settle_host<'a>(
     Ok(host)
 }
 
-fn is_host(text: &str) -> bool {
+pub(crate) fn is_host(text: &str) -> bool {
     let is_port = |port: &str| port.bytes().all(|it| it.is_ascii_digit()) && port.len() <= 5;
     let name = match text.rsplit_once(':') {
         Some((name, port)) if !port.is_empty() && is_port(port) => name,
@@ -224,7 +224,7 @@ fn asks_for_websocket(fields: &[Field<'_>]) -> Result<bool, Refusal> {
 /// The methods of HTTP, WebDAV and UPnP, the most frequent first. Some servers ignore the case of a
 /// method, or treat an unknown one as GET.
 #[rustfmt::skip]
-const METHODS: [&str; 33] = [
+pub(crate) const METHODS: [&str; 33] = [
     "GET", "POST", "PUT", "DELETE", "HEAD", "PATCH", "OPTIONS", "TRACE", "ACL", "BIND", "CHECKOUT",
     "COPY", "LINK", "LOCK", "M-SEARCH", "MERGE", "MKACTIVITY", "MKCALENDAR", "MKCOL", "MOVE",
     "NOTIFY", "PROPFIND", "PROPPATCH", "PURGE", "REBIND", "REPORT", "SEARCH", "SOURCE", "SUBSCRIBE",

@@ -33,13 +33,7 @@ impl Pattern {
         if !text.contains(|character| SPECIAL.contains(character)) {
             return Ok(Self::Literal(text.into()));
         }
-        let translated = translate(text)?;
-        // Between the anchors, `a)|(b` would be valid, and each half would have only one anchor.
-        if translated.contains(')') {
-            compile(&translated)?;
-        }
-        let whole = compile(&format!(r"\A(?:{translated})\z"))?;
-        Ok(Self::Expression(Arc::new(whole)))
+        Ok(Self::Expression(Arc::new(compile(&anchored(text)?)?)))
     }
 
     pub(crate) fn matches(&self, value: &str) -> bool {
@@ -63,6 +57,16 @@ impl Patterns {
         slot.or_insert_with(|| known.unwrap_or_else(|| Pattern::new(text)))
             .clone()
     }
+}
+
+/// Returns the expression for the crate `regex` that matches the same whole values as a pattern.
+pub(crate) fn anchored(text: &str) -> Result<String, String> {
+    let translated = translate(text)?;
+    // Between the anchors, `a)|(b` would be valid, and each half would have only one anchor.
+    if translated.contains(')') {
+        compile(&translated)?;
+    }
+    Ok(format!(r"\A(?:{translated})\z"))
 }
 
 fn compile(text: &str) -> Result<Regex, String> {
