@@ -42,7 +42,13 @@ async fn main() -> Result<()> {
             ("HAProxy", other, haproxy.id().context("HAProxy has ended")?),
         ];
         let (_sender, rules) = watch::channel(Some(Rules::from_json(RULES)?));
-        let serving = serve(network, rules, Limits::default(), CancellationToken::new());
+        let serving = serve(
+            network,
+            None,
+            rules,
+            Limits::default(),
+            CancellationToken::new(),
+        );
         tokio::select! {
             () = serving => bail!("the proxy has ended"),
             compared = compare(folder, protocol, server, proxies) => compared?,

@@ -27,7 +27,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
 use tokio::time::{sleep, timeout};
 use tracing::debug;
-use weft_requests::internal::{Framing, Normal};
+use weft_requests::internal::{Framing, Normal, Recorded};
 
 use self::head::{Body, Response};
 use self::wire::{Fault, SMALL_READ, Sink, Source, Trailers, Transfer};
@@ -266,6 +266,10 @@ impl<'a> Downstream<'a> {
             let Some(response) = Response::parse(&head) else {
                 break;
             };
+            if response.status == 101 || response.status >= 200 {
+                let line = Recorded::of(request, response.status);
+                self.session.policy.counter.add(&line);
+            }
             if response.status < 200 {
                 let is_tunnel = response.status == 101;
                 if is_tunnel && !(request.is_websocket && response.is_websocket()) {

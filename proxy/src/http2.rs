@@ -29,7 +29,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
-use weft_requests::internal::{Field, normalise};
+use weft_requests::internal::{Field, Recorded, normalise};
 
 use crate::clients::Admission;
 use crate::limits::{
@@ -130,8 +130,20 @@ impl Streams {
         let place = Arc::clone(&self.queue).acquire_owned().await;
         let place = place.or(Err(Reason::REFUSED_STREAM))?;
         let request = request.map(|body| Counted::new(body, (Arc::clone(&admission), place)));
+        let (method, uri) = (request.method().clone(), request.uri().clone());
         match self.sender.clone().try_send_request(request).await {
-            Ok(response) => Ok(response.map(|it| Either::Left(Counted::new(it, admission)))),
+            Ok(response) => {
+                self.session.policy.counter.add(&Recorded {
+                    path: uri.path(),
+                    method: method.as_str(),
+                    host: uri.authority().map_or("", Authority::as_str),
+                    status: response.status().as_u16(),
+                    count: 1,
+                    with_query: uri.query().is_some().into(),
+                    ..Recorded::default()
+                });
+                Ok(response.map(|it| Either::Left(Counted::new(it, admission))))
+            }
             Err(mut failure) => {
                 let is_unsent = failure.take_message().is_some();
                 Err(self.reason(is_unsent, &failure.into_error()).into())

@@ -4,6 +4,7 @@
 //!   client ══first leg══▶ pod ─▶ server.rs ─▶ http1.rs ──┬─▶ pod ══second leg══▶ server
 //!                                   │           └▶ http2.rs
 //!   Rules ─▶ policy.rs ◀────────────┴── each request, with the ticket of its connection
+//!   controller ◀─ record.rs ◀───────── each response
 //! ```
 //!
 //! The switch sends the client's connection, the *first leg*, to the proxy's pod. Its *ticket*
@@ -31,6 +32,7 @@ mod limits;
 mod network;
 mod pod;
 mod policy;
+mod record;
 mod reply;
 mod server;
 mod session;
@@ -41,5 +43,6 @@ pub mod internal {
     pub use crate::limits::Limits;
     pub use crate::network::{FirstLeg, Loopback, Network};
     pub use crate::pod::{ListenError, PROBE_PORT, PortMask, run};
+    pub use crate::record::Collector;
     pub use crate::server::serve;
 }

@@ -8,14 +8,15 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use socket2::SockRef;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
-use weft_requests::internal::Rules;
+use tracing::{info, warn};
+use weft_requests::internal::{Report, Rules};
 
 use crate::limits::Limits;
 use crate::network::{FirstLeg, Network};
+use crate::record::Collector;
 use crate::server::serve;
 
 /// The bits in which the source port of a second leg differs from the client's.
@@ -71,11 +72,35 @@ pub async fn run(
             }
         }
     };
+    let collector = collector(mask).await;
+    let collector = collector.inspect_err(|error| warn!(%error, "requests are not recorded"));
+    let pod = Pod { listeners, mask };
     tokio::join!(
         stop.run_until_cancelled(accept_probes),
-        serve(Pod { listeners, mask }, rules, limits, stop.clone()),
+        serve(pod, collector.ok(), rules, limits, stop.clone()),
     );
     Ok(())
+}
+
+/// Connects to the switch, in the first family that the pod has a route for.
+async fn collector(mask: PortMask) -> io::Result<Collector> {
+    let ipv4 = async {
+        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
+        socket.set_ttl(1)?;
+        socket.connect((COLLECTORS.0, Report::PORT)).await?;
+        Ok::<_, io::Error>(socket)
+    };
+    let socket = match ipv4.await {
+        Ok(socket) => socket,
+        Err(_) => {
+            let socket = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).await?;
+            SockRef::from(&socket).set_unicast_hops_v6(1)?;
+            socket.connect((COLLECTORS.1, Report::PORT)).await?;
+            socket
+        }
+    };
+    let is_egress = mask == PortMask::EGRESS;
+    Ok(Collector { socket, is_egress })
 }
 
 struct Pod {
@@ -178,5 +203,11 @@ fn of_family(address: SocketAddr) -> io::Result<TcpSocket> {
 pub const PROBE_PORT: u16 = 8099;
 /// The port on the loopback interface to which `proxy.sh` sends first legs.
 const PORT: u16 = 8098;
+/// The gateway of pods, and an address of the discard prefix (RFC 6666). With one hop, a report
+/// does not leave a node that has no flow for it.
+const COLLECTORS: (Ipv4Addr, Ipv6Addr) = (
+    Ipv4Addr::new(169, 254, 77, 1),
+    Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 0x77),
+);
 const BACKLOG: u32 = 4096;
 const PROBE_RETRY: Duration = Duration::from_millis(100);

@@ -14,6 +14,7 @@ use tracing::{debug, info, warn};
 use weft_requests::internal::{Normal, Rules, Table};
 use weft_untrusted::{Allowance, Printable};
 
+use crate::record::Counter;
 use crate::reply::Reply;
 
 /// The rules of one connection.
@@ -23,6 +24,8 @@ pub(crate) struct Policy {
     pub(crate) ticket: u32,
     /// Time that a request waits if the ticket is unknown.
     pub(crate) patience: Duration,
+    /// It counts denied requests. The relays count the others, once they have a status.
+    pub(crate) counter: Counter,
 }
 
 impl Policy {
@@ -38,7 +41,10 @@ impl Policy {
         }
         let reply = match verdict {
             Some(true) => return Ok(()),
-            Some(false) => Reply::DENIED,
+            Some(false) => {
+                self.counter.denied(request);
+                Reply::DENIED
+            }
             None => Reply::UNKNOWN_TICKET,
         };
         let path = request.target.split('?').next().unwrap_or_default();

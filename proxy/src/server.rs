@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   serve ─┬─ compiles the rules
+//!          ├─ reports the counts of requests
 //!          └─ accepts ─▶ a task for each connection ─▶ with HTTP/2, hyper's tasks for its streams
 //! ```
 //!
@@ -32,11 +33,14 @@ use crate::http2;
 use crate::limits::{KEEPALIVE, KEEPALIVE_INTERVAL, LINGER, Limits};
 use crate::network::{FirstLeg, Network};
 use crate::policy::{self, Policy};
+use crate::record::{Collector, Counter, Record};
 use crate::session::{End, Session};
 
-/// Proxies the connections of a network until `stop` is cancelled and they have ended.
+/// Proxies the connections of a network until `stop` is cancelled and they have ended. Without a
+/// collector, requests are counted but not reported.
 pub async fn serve(
     network: impl Network,
+    collector: Option<Collector>,
     rules: watch::Receiver<Option<Rules>>,
     limits: Limits,
     stop: CancellationToken,
@@ -51,11 +55,25 @@ pub async fn serve(
         clients: Clients::default(),
         http2_clients: Clients::default(),
         streams: Clients::default(),
+        record: Record::default(),
         warnings: Mutex::new(Allowance::of_log_lines()),
     });
+    let ended = CancellationToken::new();
+    let accept = async {
+        proxy.accept_all().await;
+        ended.cancel();
+        sleep(LAST_REPORTS).await;
+    };
+    let report = async {
+        match &collector {
+            Some(collector) => proxy.record.report(collector, &ended).await,
+            None => ended.cancelled().await,
+        }
+    };
     tokio::select! {
         () = policy::compile(rules, &compiled) => {}
-        () = proxy.accept_all() => {}
+        () = accept => {}
+        () = report => {}
     }
 }
 
@@ -69,6 +87,7 @@ struct Proxy<N> {
     clients: Clients,
     http2_clients: Clients,
     streams: Clients,
+    record: Record,
     warnings: Mutex<Allowance>,
 }
 
@@ -161,6 +180,11 @@ impl<N: Network> Proxy<N> {
                 tables: self.tables.clone(),
                 ticket,
                 patience: self.limits.unknown_ticket,
+                counter: Counter {
+                    record: self.record.clone(),
+                    client: first.client.ip(),
+                    server: first.server,
+                },
             },
             limits: self.limits.clone(),
             stop: self.stop.child_token(),
@@ -238,5 +262,7 @@ fn reset(stream: &TcpStream) {
     let _ = stream.set_zero_linger();
 }
 
+/// Time after the last connection in which the controller can still confirm reports.
+const LAST_REPORTS: Duration = Duration::from_secs(3);
 /// Delay before another attempt to accept or to connect.
 const RETRY: Duration = Duration::from_millis(20);

@@ -41,7 +41,7 @@ async fn main() -> Result<()> {
         let (network, proxy) = Loopback::listen(server, Some(1)).await?;
         let (_, rules) = watch::channel(Some(Rules::from_json(RULES)?));
         let proxied = tokio::select! {
-            () = serve(network, rules, Limits::default(), CancellationToken::new()) => bail!("the proxy has ended"),
+            () = serve(network, None, rules, Limits::default(), CancellationToken::new()) => bail!("the proxy has ended"),
             served = send_all(&cases, proxy, folder.path()) => served?,
         };
         if let Some(line) = proxied.lines().find(|line| !is_allowed(line)) {

@@ -4,5 +4,6 @@ mod http1;
 mod http2;
 mod lifetime;
 mod pod;
+mod record;
 mod rig;
 mod unusual;

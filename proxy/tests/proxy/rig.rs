@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use weft_proxy::internal::{Limits, Loopback, serve};
+use weft_proxy::internal::{Collector, Limits, Loopback, serve};
 use weft_requests::internal::{Entry, Rules};
 
 /// Its bytes differ, so that their order matters.
@@ -36,6 +36,14 @@ impl Rig {
     }
 
     pub(crate) async fn with(limits: Limits, ticket: Option<u32>) -> Self {
+        Self::reporting(limits, ticket, None).await
+    }
+
+    pub(crate) async fn reporting(
+        limits: Limits,
+        ticket: Option<u32>,
+        collector: Option<Collector>,
+    ) -> Self {
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let listening = Loopback::listen(server.local_addr().unwrap(), ticket);
         let (network, address) = listening.await.unwrap();
@@ -45,7 +53,7 @@ impl Rig {
             address,
             server,
             rules,
-            task: tokio::spawn(serve(network, receiver, limits, stop.clone())),
+            task: tokio::spawn(serve(network, collector, receiver, limits, stop.clone())),
             stop,
         }
     }
