@@ -102,6 +102,7 @@ pub mod internal {
     pub use crate::policy::record::note::Note;
     pub use crate::punts::packet::kind::{Kind, Limit, ofport_of_meter};
     pub use crate::punts::packet::{Ethernet, Ip};
+    pub use crate::punts::proxy_report::ProxyDatagram;
     pub use crate::punts::punt::neighbour::{Neighbour, Unresolved};
     pub use crate::punts::tap::direct_probe::{
         direct_probes, of_direct_probes, read_direct_label, read_direct_probe,

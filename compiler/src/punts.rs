@@ -2,5 +2,6 @@
 
 pub mod host_probe;
 pub(crate) mod packet;
+pub(crate) mod proxy_report;
 pub mod punt;
 pub mod tap;

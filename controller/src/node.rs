@@ -33,7 +33,7 @@ use crate::examination::{Hearing, Peers, Prober};
 use crate::mailbox::{Delivery, Instructions, Mailbox};
 use crate::nodes::NodeSpec;
 use crate::ports::ClaimChanges;
-use crate::record::{Readers, Resolved, Tally};
+use crate::record::{ProxyReports, Readers, Resolved, Tally};
 use crate::recording::{Recorder, Side, Track};
 use crate::session::ledger::Counts;
 use crate::session::{KnownEntries, Refusal, Totals};
@@ -132,6 +132,8 @@ pub(crate) enum Report {
     Record(Tally, Readers),
     /// The names that pods have resolved. Sent before the counts of their connections.
     Resolved(Vec<Resolved>),
+    /// New counts of requests.
+    Requests(ProxyReports),
     /// Number of flows that another program had changed.
     Repaired(usize),
     Progress {

@@ -26,6 +26,9 @@ pub(crate) use weft_inspect::internal::connections::{Count, Tally};
 /// [`Tally`] that they come with.
 pub(crate) type Readers = Vec<oneshot::Sender<()>>;
 
+/// The reports of replicas of the proxy, each with the replica's port.
+pub(crate) type ProxyReports = Vec<(Ofport, weft_requests::internal::Report)>;
+
 /// A DNS answer that a pod has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Resolved {

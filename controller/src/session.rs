@@ -50,7 +50,7 @@ use weft_schema::health_check::Endpoint;
 use weft_untrusted::Allowance;
 
 use crate::mailbox::Delivery;
-use crate::record::{Resolved, Tally};
+use crate::record::{ProxyReports, Resolved, Tally};
 use crate::status::HostStatus;
 
 use bundle::{Bundle, Start};
@@ -263,6 +263,8 @@ pub(crate) struct Outcome {
     pub(crate) resolved: Vec<Resolved>,
     /// The virtual ports that were announced, each with its parent.
     pub(crate) virtual_parents: Vec<(uuid::Uuid, uuid::Uuid)>,
+    /// New counts of requests.
+    pub(crate) requests: ProxyReports,
 }
 
 impl Session {
@@ -375,6 +377,7 @@ impl Session {
             },
             tally: tally.map(|it| (it, !self.record.is_requested())),
             virtual_parents: std::mem::take(&mut self.packets.virtual_parents.heard),
+            requests: std::mem::take(&mut self.packets.proxy_reports.received),
         }
     }
 

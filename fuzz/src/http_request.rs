@@ -1,10 +1,21 @@
 //! HTTP: a request's normal form is stable and has no dot segment, and rules survive a round trip.
 
-use weft_requests::internal::{Field, Refusal, Rules, Table, chunk_size, normalise};
+use weft_requests::internal::{
+    Field, Refusal, Report, Requests, Rules, Table, chunk_size, normalise,
+};
 
-/// Reads the bytes as the line before a chunk, as a document of rules, and as a request.
+/// Reads the bytes as the line before a chunk, as a report, as a document of rules, and as a request.
 pub fn check(data: &[u8]) {
     let _ = chunk_size(data);
+    if let Some(report) = Report::decode(data) {
+        let mut requests = Requests::default();
+        (report.counts.iter()).for_each(|it| requests.add(&it.line.borrowed(), true));
+        assert_eq!(requests.len(), requests.lines().len());
+        for line in requests.lines() {
+            let text = line.method + &line.host + &line.path;
+            assert!(text.bytes().all(|it| it.is_ascii_graphic() && it != b'?'));
+        }
+    }
     let Ok(text) = str::from_utf8(data) else {
         return;
     };
@@ -36,7 +47,7 @@ pub fn check(data: &[u8]) {
     }
 }
 
-/// Requests, a line before a chunk, and a document.
+/// Requests, a line before a chunk, a report, and a document.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let seeds = [
         "GET /a/%62\\c//./d/../%2e%2E/e;f%20?q=%2F\nHost: api:80\nConnection: close, a\nA: 1",
@@ -44,6 +55,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         "PUT /\nHost: api\nTransfer-Encoding: chunked",
         "GET /chat\nHost: api\nConnection: Upgrade\nUpgrade: websocket",
         "1f; name=value",
+        r#"{"number":1,"is_egress":true,"uncounted":0,"counts":[{"client":"10.0.0.1","server":"10.0.0.2:80","line":{"path":"/a/{any}/7","method":"GET","host":"api","status":200,"count":2}}]}"#,
         r#"{"format":1,"rules":{"a":[{"path":"/([a-c]|\\d){2}","headers":[{"name":"A"}]}]},"tickets":{"7":["a"]}}"#,
     ];
     seeds.map(|seed| seed.as_bytes().to_vec()).into()

@@ -13,6 +13,7 @@ mod exam;
 mod nodes;
 mod pod;
 pub(crate) mod report;
+mod requests;
 mod status;
 pub(crate) mod trace;
 mod wording;
@@ -64,7 +65,7 @@ impl Facts {
             (_, Some(failure), ..) => failed(failure, snapshot),
             (Query::Exam(exam), ..) => exam::answer(exam, snapshot, now_ms),
             (Query::Nodes, ..) => nodes::answer(snapshot),
-            (Query::Connections(_), ..) => connections::answer(snapshot),
+            (Query::Connections(it), ..) => connections::answer(snapshot, it.has_requests),
             (Query::Changes(limit, _), ..) => changes::answer(snapshot, *limit, now_ms),
             (Query::Pod(_), _, Some(pod), _) => pod::answer(pod, snapshot, now_ms),
             (Query::Trace(_), .., Some(traced)) => trace::answer(traced, snapshot),

@@ -13,6 +13,7 @@
 mod archive;
 mod coverage;
 mod follow;
+mod requested;
 mod selection;
 
 use std::collections::btree_map::Entry;
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use coverage::ANY;
 pub use coverage::Coverage;
 pub use follow::{Follower, News};
+pub use requested::{Requested, RequestedKey};
 pub use selection::{Condition, Detail, Outcome, Selection};
 
 /// Recorded connections. `serde_json` reads it from the output of `weft connections --json`.
@@ -38,6 +40,9 @@ pub struct Connections {
     /// endpoint's node the verdict, so they are joined after all replicas have answered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub balanced: Vec<Connection>,
+    /// The requests on connections with HTTP rules, if the selection asks for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<Requested>,
 }
 
 /// A line.
@@ -190,6 +195,7 @@ impl Connections {
     pub fn merge(&mut self, other: Connections) {
         self.connections.extend(other.connections);
         self.balanced.extend(other.balanced);
+        self.requests.extend(other.requests);
         self.coverage.merge(other.coverage);
     }
 
@@ -210,6 +216,7 @@ impl Connections {
         }
         self.connections = summed(std::mem::take(&mut self.connections));
         self.drop_replies();
+        self.sum_requests();
         for line in &mut self.connections {
             let known = services.get(&by_workload(line));
             line.services.extend(known.into_iter().flatten().cloned());

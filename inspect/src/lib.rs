@@ -67,7 +67,7 @@ pub mod internal {
     };
     pub use crate::page::{Controllers, render_page};
     pub use crate::placement::with_nodes;
-    pub use crate::trace::http::limits_requests;
+    pub use crate::trace::http::{limits_requests, rules_of};
     pub use crate::trace::offline::{Fate, Opening, trace_all};
     pub use crate::words::{count, duration, list, whole_list};
     use crate::{Observer, Query};
@@ -77,11 +77,11 @@ pub mod internal {
         pub use crate::answer::connections::{add_unread_nodes, connections_of, saved};
         pub use crate::connections::{
             Condition, Connection, Connections, Coverage, Detail, End, EndKind, Follower, News,
-            Outcome, Rule, Selection, TraceArguments, Transport, Verdict,
+            Outcome, Requested, RequestedKey, Rule, Selection, TraceArguments, Transport, Verdict,
         };
         pub use crate::observer::connections::{
-            changes, continue_from, expect_stored, find_rules, nodes_to_read, resolved, restore,
-            stored, tallied,
+            changes, continue_from, expect_stored, find_rules, nodes_to_read, requested, resolved,
+            restore, stored, tallied,
         };
         pub use crate::record::{Changes, Count, Tally};
     }
@@ -103,8 +103,9 @@ pub mod internal {
         observer.begin_compilation(inputs, now_ms);
     }
 
-    /// NetworkPolicies as YAML.
+    /// Policies as YAML.
     pub mod policy {
+        pub use crate::policy::http::{HttpPolicy, HttpRule};
         pub use crate::policy::{Peer, Policy, Rule, Selector, comment};
     }
 

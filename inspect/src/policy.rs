@@ -3,6 +3,7 @@
 //! Invariant: no label, name or comment can end its line or its value.
 
 pub(crate) mod denial;
+pub(crate) mod http;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -88,10 +89,7 @@ pub fn comment(text: &str) -> String {
 
 impl fmt::Display for Policy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_valid = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit();
-        let name = self.name.chars().take(NAME_MAX);
-        let name = String::from_iter(name.map(|it| if is_valid(it) { it } else { '-' }));
-        let (name, namespace) = (scalar(name.trim_matches('-')), scalar(&self.namespace));
+        let (name, namespace) = (object_name(&self.name), scalar(&self.namespace));
         writeln!(f, "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy")?;
         write!(f, "metadata: {{name: {name}, namespace: {namespace}")?;
         if self.is_staged {
@@ -176,6 +174,13 @@ impl fmt::Display for Selector {
         }
         f.write_str("}")
     }
+}
+
+fn object_name(text: &str) -> String {
+    let is_valid = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit();
+    let name = text.chars().take(NAME_MAX);
+    let name = String::from_iter(name.map(|it| if is_valid(it) { it } else { '-' }));
+    scalar(name.trim_matches('-'))
 }
 
 /// Quotes a text unless YAML 1.1 reads it as this text.

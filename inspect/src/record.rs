@@ -12,6 +12,7 @@
 //!  Tally ─naming.rs─▶ ends ─▶ lines.rs ─selection.rs, listing.rs─▶ Connections
 //!            │                   └─▶ rules.rs: traces ─▶ denials.rs: metrics
 //!            │                       staging.rs: what staged policies would deny
+//!  a proxy's Report ─naming.rs─▶ ends ─▶ requests.rs ─▶ Connections
 //!   peers.rs, realms.rs, services.rs: find the port, network and Service of an address
 //! ```
 //!
@@ -27,6 +28,7 @@ mod listing;
 mod naming;
 mod peers;
 mod realms;
+mod requests;
 mod rules;
 mod selection;
 mod services;
@@ -47,6 +49,7 @@ pub use history::Changes;
 use lines::{Key, Lines, Pair};
 use peers::Peers;
 use realms::Realms;
+use requests::AllRequests;
 use rules::Rules;
 use services::Services;
 
@@ -90,6 +93,7 @@ pub(crate) struct Record {
     realms: Realms,
     services: Services,
     lines: Lines,
+    requests: AllRequests,
     rules: Rules,
     denials: Denials,
     /// The connections that staged policies would deny.
@@ -132,7 +136,7 @@ impl Record {
                 self.is_fresh |= self.is_off && option.is_some_and(|it| it == RECORD_FRESH);
                 self.is_off = row.as_deref().is_some_and(is_record_off);
                 if self.is_off {
-                    (self.lines, self.losses, self.sessions) = Default::default();
+                    (self.lines, self.requests, self.losses, self.sessions) = Default::default();
                     (self.since_ms, self.continued_ms) = (None, None);
                 }
             }
@@ -248,10 +252,9 @@ impl Record {
             realms: &mut self.realms,
             directory,
             local: self.peers.at(node, pattern.ofport),
-            pattern,
             last_ms,
         };
-        let Some((key, [from, to])) = naming.key() else {
+        let Some((key, [from, to])) = naming.key(pattern) else {
             return;
         };
         // The sender of an inherited entry may be a pod that has ended. The line with its name is
@@ -332,6 +335,7 @@ impl Record {
                 .since_ms
                 .map(|it| it.min(self.continued_ms.unwrap_or(it))),
             now_ms,
+            lost_requests: self.requests.lost,
             uncounted: uncounted.fold(0, u64::saturating_add),
             ..Coverage::default()
         };

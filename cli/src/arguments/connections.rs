@@ -21,6 +21,10 @@ pub(crate) struct Connections {
     #[arg(long)]
     pods: bool,
 
+    /// List the requests of connections with HTTP rules, by method, host, path and status
+    #[arg(long, conflicts_with = "follow")]
+    requests: bool,
+
     /// Print new connections until Ctrl-C; with --json, one object for each line that has some
     #[arg(short, long)]
     pub(crate) follow: bool,
@@ -156,6 +160,7 @@ impl Connections {
             protocols: given.protocol.iter().map(|it| it.0).collect(),
             outcomes: given.verdict.iter().map(|it| it.0).collect(),
             nodes: given.node_name.clone(),
+            has_requests: self.requests || self.save.is_some(),
             detail: if self.pods {
                 Detail::Pods
             } else {

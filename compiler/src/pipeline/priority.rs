@@ -348,7 +348,8 @@ priorities! {
         HELD_ADDRESS        160 "answers ARP or ND that the host has passed on";
         NESTED_PORT         150 "finds a nested port by its VLAN";
         WRONG_TUNNEL        140 "drops all tunnel packets on a node with another kind of tunnel";
-        PROXY_ITSELF        132 "admits the packets that a replica of the proxy sends from its own address";
+        PROXY_REPORT        133 "sends the reports of a replica of the proxy to the controller";
+        PROXY_ITSELF        132 "admits the packets that it sends from its own address";
         PROXY_REQUEST       131 "returns its packets of a second leg";
         PROXY_REPLY         130 "returns its other TCP packets as replies on a first leg";
         ENCRYPTED_TUNNEL    120 "finds the node that an encrypted packet comes from";

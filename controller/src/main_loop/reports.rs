@@ -86,6 +86,12 @@ impl Main {
                     connections::resolved(&mut self.observer, port, &it.name, &it.addresses);
                 }
             }
+            Report::Requests(reports) => {
+                for (ofport, report) in reports {
+                    let port = (&node, ofport);
+                    connections::requested(&mut self.observer, port, &report, now().epoch_ms);
+                }
+            }
             Report::Repaired(flows) => self.observer.repaired(&node, flows, now().epoch_ms),
             Report::Trouble(reason) => {
                 status.trouble = reason;

@@ -368,6 +368,11 @@ impl Task {
             let readers = Vec::from_iter(self.waiting.extract_if(.., |_| is_fresh));
             self.reporter.report(Report::Record(tally, readers)).await;
         }
+        if !outcome.requests.is_empty() {
+            self.reporter
+                .report(Report::Requests(outcome.requests))
+                .await;
+        }
         let parents = outcome.virtual_parents;
         if !parents.is_empty() {
             self.reporter.report(Report::VirtualParents(parents)).await;

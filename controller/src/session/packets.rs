@@ -30,6 +30,7 @@ mod filtered_queries;
 mod health_checks;
 mod host_probes;
 mod neighbours;
+mod proxy_reports;
 mod replies;
 mod standby;
 mod virtual_parents;
@@ -92,6 +93,7 @@ pub(super) struct Packets {
     pub(super) standby: standby::Standby,
     pub(super) domain_names: domain_names::DomainNames,
     filtered_queries: filtered_queries::FilteredQueries,
+    pub(super) proxy_reports: proxy_reports::ProxyReports,
     /// The allowance of [`Limit::Shared`].
     shared: Allowance,
     /// The allowance of [`Limit::Logs`].
@@ -122,6 +124,7 @@ impl Packets {
             standby: standby::Standby::default(),
             domain_names: domain_names::DomainNames::default(),
             filtered_queries: filtered_queries::FilteredQueries::default(),
+            proxy_reports: proxy_reports::ProxyReports::new(),
             shared: Allowance::new(Limit::SHARED_RATE, SECOND),
             logs: Allowance::new(0, SECOND),
             ports: Allowance::new(Limit::PORTS_RATE, SECOND),
@@ -145,6 +148,7 @@ impl Packets {
             Kind::Dhcp => &mut self.dhcp,
             Kind::DnsQuery => &mut self.dns,
             Kind::FilteredQuery => &mut self.filtered_queries,
+            Kind::ProxyReport => &mut self.proxy_reports,
             Kind::RouterSolicitation => &mut self.advertisements,
             // `taps.rs` takes them before the session, so that no recording contains a capture.
             Kind::Tap => return None,

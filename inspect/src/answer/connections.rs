@@ -46,7 +46,7 @@ pub fn add_unread_nodes(snapshot: &mut Facts, nodes: usize) {
     }
 }
 
-pub(super) fn answer(snapshot: &Facts) -> Answer {
+pub(super) fn answer(snapshot: &Facts, has_requests: bool) -> Answer {
     let all = match connections_of(snapshot) {
         Ok(all) => all,
         Err(reason) => return Answer::unknown(&reason),
@@ -57,7 +57,11 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     let rows = lines.iter().map(|line| {
         let mut row = vec![end_text(&line.from), end_text(&line.to), line.port_text()];
         row.extend(has_services.then(|| whole_list(&line.services)));
-        row.extend([verdict_text(line), grouped(line.count), age(line, now_ms)]);
+        row.extend([
+            verdict_text(line),
+            grouped(line.count),
+            age(line.last_ms, now_ms),
+        ]);
         row
     });
     let headings: &[&str] = match has_services {
@@ -66,6 +70,9 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     };
     if !lines.is_empty() {
         answer.blocks.push(Block::Table(headings, rows.collect()));
+    }
+    if has_requests {
+        answer.blocks.extend(super::requests::blocks(&all));
     }
     answer
 }
@@ -164,6 +171,10 @@ impl Coverage {
             (
                 self.displaced,
                 "Old lines in the cluster that had to make room",
+            ),
+            (
+                self.lost_requests,
+                "HTTP requests in the cluster that had no room",
             ),
             (
                 self.folded,
@@ -269,8 +280,8 @@ pub(crate) fn verdict_text(line: &Connection) -> String {
 }
 
 /// The time since the last connection. Switches do not know it to the millisecond.
-pub(crate) fn age(line: &Connection, now_ms: u64) -> String {
-    match now_ms.saturating_sub(line.last_ms) {
+pub(crate) fn age(last_ms: u64, now_ms: u64) -> String {
+    match now_ms.saturating_sub(last_ms) {
         age @ 0..2_000 => format!("{} s", age / 1000),
         age => duration(age),
     }

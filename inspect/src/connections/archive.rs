@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ANY, Connection, Connections, Coverage, Verdict, summed};
+use super::{ANY, Connection, Connections, Coverage, Verdict, requested, summed};
 
 impl Connections {
     /// Sums the lines of pods by workload, and removes what only holds now. So a file that merges
@@ -57,6 +57,7 @@ impl Connections {
             connections: lines.into_values().collect(),
             coverage,
             balanced: Vec::new(),
+            requests: requested::union(self.requests, later.requests),
         }
     }
 
@@ -64,6 +65,7 @@ impl Connections {
     /// the latest. The others become gaps.
     pub fn truncate(&mut self, lines: usize) {
         self.balanced.truncate(lines);
+        self.truncate_requests(lines);
         if self.connections.len() <= lines {
             return;
         }
@@ -138,6 +140,7 @@ impl Coverage {
             missed: self.missed.max(later.missed),
             uncounted: self.uncounted.max(later.uncounted),
             displaced: self.displaced.max(later.displaced),
+            lost_requests: self.lost_requests.max(later.lost_requests),
             omitted: self.omitted.max(later.omitted),
             namespaces,
             paused_ms,

@@ -45,6 +45,9 @@ pub struct Coverage {
     pub unjudged: u64,
     /// Lines that were removed to make room for others.
     pub displaced: u64,
+    /// Requests for which a proxy or the record had no room.
+    #[serde(skip_serializing_if = "super::is_zero")]
+    pub lost_requests: u64,
     /// Selected lines that the answer leaves out, because it would be too long.
     pub omitted: u64,
     /// Lines that may have selected connections, but have folded their receivers.
@@ -107,6 +110,7 @@ impl Coverage {
         self.missed = self.missed.saturating_add(other.missed);
         self.uncounted = self.uncounted.saturating_add(other.uncounted);
         self.displaced = self.displaced.saturating_add(other.displaced);
+        self.lost_requests = self.lost_requests.saturating_add(other.lost_requests);
     }
 
     /// Adds the coverage of another replica.

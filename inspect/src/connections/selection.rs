@@ -44,6 +44,9 @@ pub struct Selection {
     /// An end is on one of these nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
+    /// True to add the requests of connections with HTTP rules.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_requests: bool,
     /// How finely the ends are distinguished.
     pub detail: Detail,
     /// Number of lines from each replica: denied ones first, then the latest. `None`: 100,000.
@@ -97,6 +100,7 @@ impl Selection {
         let plain = Selection {
             namespace: self.namespace.clone(),
             conditions: self.conditions.clone(),
+            has_requests: self.has_requests,
             detail: self.detail,
             limit: self.limit,
             ..Selection::default()

@@ -7,6 +7,7 @@
 use std::net::IpAddr;
 
 use weft_compiler::{Compiler, NodeName, Ofport};
+use weft_requests::internal::Report;
 
 use super::Observer;
 use crate::connections::{Connections, Detail, Selection};
@@ -26,6 +27,11 @@ pub fn tallied(observer: &mut Observer, node: &NodeName, tally: &Tally, now_ms: 
 /// Notes that the pod at a port of a node has resolved a name to addresses.
 pub fn resolved(observer: &mut Observer, port: (&NodeName, Ofport), name: &str, to: &[IpAddr]) {
     observer.record.resolved(port, name, to);
+}
+
+/// Takes the counts of requests that the proxy at a port of a node has reported.
+pub fn requested(observer: &mut Observer, port: (&NodeName, Ofport), report: &Report, now_ms: u64) {
+    (observer.record).take_requests(port, report, &observer.directory, now_ms);
 }
 
 /// Finds the rules of new denials, and those that the answer to a query needs. The compiler must
@@ -87,7 +93,7 @@ pub fn nodes_to_read(observer: &Observer, selection: &Selection) -> (Vec<NodeNam
 impl Observer {
     pub(super) fn add_connections(&self, selection: &Selection, to: &mut Facts, now_ms: u64) {
         let listed = self.record.list(selection, &self.directory, now_ms);
-        if listed.connections.is_empty() {
+        if listed.connections.is_empty() && listed.requests.iter().all(|it| it.needs_line) {
             to.failure = self.record.unknown(selection, &self.directory);
         }
         to.network.connections = Some(listed);

@@ -244,7 +244,7 @@ fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Markup {
                             (mark(match (is_denied, &line.would_deny) { (true, _) => Level::Problem, (_, Some(_)) => Level::Warning, _ => Level::Fine }))
                             @if let Some(url) = view.url_of_line(line) { a.problem[is_denied] href=(url) { (verdict) } } @else { (verdict) }
                         }
-                        td.number { (grouped(line.count)) } td.number { (age(line, now_ms)) }
+                        td.number { (grouped(line.count)) } td.number { (age(line.last_ms, now_ms)) }
                     }
                 }
             }

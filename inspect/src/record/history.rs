@@ -27,8 +27,8 @@ impl Record {
     pub(crate) fn changes(&self) -> Changes {
         let [of_counts, gaps] = self.tallies;
         Changes {
-            of_lines: self.lines.added().saturating_add(gaps),
-            of_counts,
+            of_lines: self.lines.added() + self.requests.of_lines + gaps,
+            of_counts: of_counts + self.requests.of_counts,
             own_start_ms: self.since_ms.filter(|_| self.continued_ms.is_none()),
         }
     }
@@ -47,6 +47,7 @@ impl Record {
     pub(crate) fn stored(&self, since_ms: u64, now_ms: u64) -> Connections {
         let mut all = Connections {
             coverage: self.coverage(now_ms),
+            requests: self.requests.list(None),
             ..Connections::default()
         };
         all.coverage.since_ms = Some(since_ms);
@@ -113,6 +114,9 @@ impl Record {
             if line.rules.is_empty() {
                 line.rules = old.rules;
             }
+        }
+        for old in stored.requests {
+            self.requests.restore(old);
         }
         for old in stored.balanced {
             let line = self.lines.entry(&key_of(&old), &Pair::restored(None).from);

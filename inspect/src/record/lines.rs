@@ -220,7 +220,7 @@ impl Key {
         !matches!(self.from.kind, EndKind::Any | EndKind::Outside)
     }
 
-    fn owner(&self) -> &Arc<End> {
+    pub(super) fn owner(&self) -> &Arc<End> {
         match self.from.kind {
             EndKind::Workload | EndKind::Port => &self.from,
             _ if self.to.kind == EndKind::Outside => &self.from,

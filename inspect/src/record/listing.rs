@@ -93,6 +93,10 @@ impl Record {
         let balanced = self.lines.iter();
         let balanced = balanced.filter(|it| filter.takes_services(it.0, it.1));
         all.balanced = balanced.map(services).take(limit).collect();
+        match selection.has_requests {
+            true => all.requests = self.requests.list(Some(&filter)),
+            false => all.coverage.lost_requests = 0,
+        }
         all
     }
 

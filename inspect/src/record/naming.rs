@@ -26,7 +26,6 @@ pub(super) struct Naming<'a> {
     pub(super) directory: &'a Directory,
     /// `None` for the port of a physical network.
     pub(super) local: Option<&'a Arc<Peer>>,
-    pub(super) pattern: &'a Pattern,
     /// Time of the last connection, in milliseconds since the Unix epoch.
     pub(super) last_ms: u64,
 }
@@ -34,8 +33,7 @@ pub(super) struct Naming<'a> {
 impl<'a> Naming<'a> {
     /// Returns the line, and its sender and receiver. `None` if the receiver's own port counts the
     /// same connections.
-    pub(super) fn key(&mut self) -> Option<(Key, [Side; 2])> {
-        let pattern = self.pattern;
+    pub(super) fn key(&mut self, pattern: &Pattern) -> Option<(Key, [Side; 2])> {
         let is_at_sender = matches!(pattern.point, Point::Balanced | Point::DeniedAtSender);
         let own = self.local.filter(|it| it.group.kind != EndKind::Node);
         let is_hairpin = pattern.source.is_some_and(|it| is(it, HAIRPIN));
@@ -59,22 +57,15 @@ impl<'a> Naming<'a> {
         // with the same labels. 0 means none. That is an outside client, unless pods also send
         // without a tunnel, and so without their identity.
         let sender = match (&from.peer, from.address, pattern.identity) {
-            (Some(peer), ..) => group_of(peer, &to),
-            (_, Some(it), _) if MESH_PROBES.contains(&it) => Arc::new(End::own_node()),
-            (_, Some(it), _) if is(it, MASQUERADE) => all(EndKind::Node),
-            (_, Some(_), _) => all(EndKind::Outside),
+            (Some(_), ..) | (_, Some(_), _) => sender_of(&from, &to),
             (.., Some(0)) if !self.realms.has_direct_path(self.directory) => all(EndKind::Outside),
             (.., identity) => identity
                 .and_then(|it| self.peers.identified(it))
                 .unwrap_or_else(|| all(EndKind::Any)),
         };
         let receiver = match (&to.peer, to.address) {
-            (Some(peer), _) => group_of(peer, &from),
-            (_, None) if is_at_sender => all(EndKind::Any),
-            (_, address) => Arc::new(End {
-                address,
-                ..End::all(EndKind::Outside, "")
-            }),
+            (None, None) if is_at_sender => all(EndKind::Any),
+            _ => receiver_of(&to, &from),
         };
         let key = Key {
             from: sender,
@@ -87,6 +78,12 @@ impl<'a> Naming<'a> {
             },
         };
         Some((key, [from, to]))
+    }
+
+    /// Returns the sender and the receiver of a connection that a local proxy has carried.
+    pub(super) fn ends(&mut self, client: IpAddr, server: IpAddr) -> [Arc<End>; 2] {
+        let [from, to] = [client, server].map(|it| self.side(Some(it), None));
+        [sender_of(&from, &to), receiver_of(&to, &from)]
     }
 
     /// `own` is the local port, if it is known to be this end.
@@ -113,6 +110,25 @@ impl<'a> Naming<'a> {
             None => only(),
         };
         holder.or_else(|| self.peers.node_with(address))
+    }
+}
+
+fn sender_of(from: &Side, to: &Side) -> Arc<End> {
+    match (&from.peer, from.address) {
+        (Some(peer), _) => group_of(peer, to),
+        (_, Some(it)) if MESH_PROBES.contains(&it) => Arc::new(End::own_node()),
+        (_, Some(it)) if is(it, MASQUERADE) => Arc::new(End::all(EndKind::Node, "")),
+        _ => Arc::new(End::all(EndKind::Outside, "")),
+    }
+}
+
+fn receiver_of(to: &Side, from: &Side) -> Arc<End> {
+    match &to.peer {
+        Some(peer) => group_of(peer, from),
+        None => Arc::new(End {
+            address: to.address,
+            ..End::all(EndKind::Outside, "")
+        }),
     }
 }
 

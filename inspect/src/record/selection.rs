@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use rustc_hash::FxHashSet;
+use weft_requests::internal::Recorded;
 use weft_schema::internal::domain_name::Pattern;
 
 use super::lines::{Key, Line, Pair, Side};
@@ -137,7 +138,19 @@ impl<'a> Filter<'a> {
     }
 
     fn fits_besides_ends(&self, key: &Key, line: &Line) -> bool {
-        let (wanted, is_denied) = (self.selection, key.verdict == Verdict::Denied);
+        let is_denied = key.verdict == Verdict::Denied;
+        (line.first_ms).is_some_and(|first_ms| self.fits(key, [first_ms, line.last_ms], is_denied))
+    }
+
+    /// Returns whether a line of requests is selected, apart from its ends. It is denied if the
+    /// proxy has denied it.
+    pub(super) fn takes_request(&self, key: &Key, first_ms: u64, line: &Recorded) -> bool {
+        self.selection.outcomes != [Outcome::WouldBeDenied]
+            && self.fits(key, [first_ms, line.last_ms], line.is_denied)
+    }
+
+    fn fits(&self, key: &Key, [first_ms, last_ms]: [u64; 2], is_denied: bool) -> bool {
+        let wanted = self.selection;
         let fits = |it: &Outcome| (*it == Outcome::Denied) == is_denied;
         // A folded line may have any port or protocol.
         let has_port = |it: &u16| {
@@ -145,9 +158,8 @@ impl<'a> Filter<'a> {
                 .map_or(key.protocol != Some(Transport::Icmp), |own| own == *it)
         };
         let has_protocol = |it: &Transport| key.protocol.is_none_or(|own| own == *it);
-        line.first_ms
-            .is_some_and(|it| it <= wanted.until_ms.unwrap_or(it))
-            && line.last_ms >= self.since_ms
+        wanted.until_ms.is_none_or(|it| first_ms <= it)
+            && last_ms >= self.since_ms
             && (!wanted.is_denied_only || is_denied)
             && is_among(&wanted.outcomes, fits)
             && is_among(&wanted.ports, has_port)

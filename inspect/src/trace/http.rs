@@ -127,7 +127,9 @@ pub(super) fn entries(filter: &Filter) -> Vec<String> {
     lines
 }
 
-fn rules_of(acl: &AclRow) -> Vec<Rule> {
+/// Returns the HTTP rules of an ACL.
+#[must_use]
+pub fn rules_of(acl: &AclRow) -> Vec<Rule> {
     let text = acl.external_ids.get(http::RULES);
     (text.and_then(|it| serde_json::from_str(it).ok())).unwrap_or_default()
 }

@@ -112,6 +112,11 @@ fn encode(mut lines: Connections, most: usize) -> std::io::Result<Vec<u8>> {
         let mut packed = GzEncoder::new(Vec::new(), Compression::default());
         std::io::Write::write_all(&mut packed, &serde_json::to_vec(&lines)?)?;
         let bytes = packed.finish()?;
+        // Connections matter to more commands, so requests give way first.
+        if bytes.len() > most && !lines.requests.is_empty() {
+            lines.truncate_requests(lines.request_lines() / 2);
+            continue;
+        }
         let number = lines.connections.len().max(lines.balanced.len());
         if bytes.len() <= most || number == 0 {
             return Ok(bytes);

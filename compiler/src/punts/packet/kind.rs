@@ -87,6 +87,8 @@ kinds! {
     /// The packet is a DNS query of a port that may ask only for some names, and the switch has
     /// paused it. It uses the same meter as other queries.
     FilteredQuery = 27, None, Own;
+    /// The packet has the counts of a replica of the proxy. Each replica has its own meter.
+    ProxyReport = 28, None, Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -171,7 +173,19 @@ pub(crate) const DNS_QUERIES: PortMeters = PortMeters {
     rate: DNS_ANSWERS.rate,
     meaning: "DNS queries of one port, on a switch with [records](../reference/switches.md#dns-records) or with [filtered names](../reference/cilium.md#dns-rules)",
 };
-pub(crate) const PORT_METERS: [PortMeters; 4] = [DNS_ANSWERS, HELD_PACKETS, REQUESTS, DNS_QUERIES];
+/// A report has about seven lines.
+pub(crate) const PROXY_REPORTS: PortMeters = PortMeters {
+    base: 0x5_0000,
+    rate: 500,
+    meaning: "reports of one replica of the [proxy](http.md)",
+};
+pub(crate) const PORT_METERS: [PortMeters; 5] = [
+    DNS_ANSWERS,
+    HELD_PACKETS,
+    REQUESTS,
+    DNS_QUERIES,
+    PROXY_REPORTS,
+];
 
 /// Meters of which each port has its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -297,6 +311,7 @@ impl Kind {
             Kind::Held => PortMeters::with(id) == Some(HELD_PACKETS),
             Kind::Dhcp | Kind::RouterSolicitation => PortMeters::with(id) == Some(REQUESTS),
             Kind::DnsQuery | Kind::FilteredQuery => PortMeters::with(id) == Some(DNS_QUERIES),
+            Kind::ProxyReport => PortMeters::with(id) == Some(PROXY_REPORTS),
             _ => self.meter() == Some(id),
         }
     }

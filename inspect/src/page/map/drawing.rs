@@ -69,7 +69,7 @@ fn arrow(
         row.map_or("", |it| &it.port),
         verdict_text(latest),
         grouped(count),
-        age(latest, now_ms),
+        age(latest.last_ms, now_ms),
     );
     let course = course(points);
     let drawn = html! {

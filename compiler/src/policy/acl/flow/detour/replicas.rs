@@ -23,6 +23,7 @@ use crate::output::lowering::resubmit;
 use crate::output::physical::{forget_ingress_port, from_address, set_tunnel};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{GroupId, TableId, priority, table};
+use crate::punts::proxy_report;
 use crate::tunnel::vxlan::tunnel_with_purpose;
 
 /// `users` are the nodes of the pods with rules.
@@ -128,6 +129,9 @@ fn attach(
 
     let mut classify =
         |priority, matches, actions| add(table::CLASSIFY, priority, matches, actions);
+    for (report, actions) in proxy_report::flows(ofport) {
+        classify(priority::PROXY_REPORT, report, actions);
+    }
     let sent = Match::new().exact(Field::InPort, ofport);
     for (_, address) in port.ips() {
         let own = from_address(sent.clone(), address).exact(Field::IpProto, TCP);
