@@ -22,7 +22,7 @@ use anyhow::Result;
 use weft_inspect::Answer;
 use weft_inspect::document::Layout;
 use weft_northd::internal::read_manifests;
-use weft_preview::internal::{Change, Guard, Preview, Record};
+use weft_preview::internal::{Change, Guard, Preview, Record, Suggestion};
 
 use self::sources::Present;
 use crate::arguments::preview::{self as arguments, Effect};
@@ -121,13 +121,18 @@ async fn suggestion(arguments: &mut arguments::Suggest) -> Result<(String, Answe
             ));
         }
     };
-    let written = |is_staged| {
+    let written = |kind| {
         let policies =
-            weft_preview::internal::suggest(&present.cluster, namespace, connections, is_staged);
+            weft_preview::internal::suggest(&present.cluster, namespace, connections, kind);
         policies.map_err(|reason| Answer::usage(&reason))
     };
     // Staged policies have no effect, so the preview is that of their enforcement.
-    let (policies, enforced) = (written(arguments.staged)?, written(false)?);
+    let kind = (arguments.http.as_deref()).map_or(Suggestion::Enforced, Suggestion::Http);
+    let enforced = written(kind)?;
+    let policies = match arguments.staged {
+        true => written(Suggestion::Staged)?,
+        false => enforced.clone(),
+    };
     let (applied, _) = read_manifests(&[(Path::new("stdout").into(), enforced)], namespace);
     let change = Change {
         applied,

@@ -28,6 +28,7 @@ use crate::names::Names;
 use crate::ports;
 use crate::possible::{Line, Possible};
 use crate::recorded::{Broken, Recorded, is_broad};
+use crate::requests::Replayed;
 use crate::sample::{STAND_IN, Sample, StandIns, is_invalid_policy};
 use crate::situations::{Receiver, Situations};
 
@@ -141,6 +142,8 @@ impl<'a> Preview<'a> {
         let mut report = Report::default();
         add_mistakes(&mut report, &self.edits, &ends);
         let mut doubts = self.doubts(&ends, guard);
+        // The replay of requests removes the doubts about HTTP rules for recorded connections.
+        let has_doubts = doubts.about(false).count() > 0;
         doubts.add_requests(&situations.filters, &ends.rules);
         add_doubts(&mut report, &doubts, guard);
         let unjudged = BTreeSet::from_iter(doubts.about(true).chain(&doubts.of_closing));
@@ -162,8 +165,13 @@ impl<'a> Preview<'a> {
                 let gap = gaps.doubt(self.namespaces(), is_complete.then_some(&lines));
                 let mut gap = Vec::from_iter(gap);
                 gap.extend(gaps.unseen(&lines, &record.connections));
-                let omissions = (recorded.unmatched, gap, doubts.about(false).count() > 0);
+                let proxied = recorded.proxied(&mut situations);
+                let mut replayed = Replayed::new(record, &proxied, &ends.rules);
+                broken.append(&mut replayed.broken);
+                gap.extend(replayed.gap(record));
+                let omissions = (recorded.unmatched, gap, has_doubts);
                 add_recorded(&mut report, &mut facts, coverage, broken, omissions);
+                replayed.add_kept(&mut report, coverage.now_ms);
                 add_age(&mut report, coverage);
                 add_replies(&mut report, gaps.replies(&lines, &record.connections));
             }
@@ -356,7 +364,9 @@ fn add_recorded(
             vec![
                 line.from,
                 line.to,
-                line.port,
+                line.request
+                    .iter()
+                    .fold(line.port, |port, it| port + " " + it),
                 line.count.to_string(),
                 age,
                 line.rule,

@@ -108,7 +108,8 @@ impl Cluster {
             .connections
             .iter_mut()
             .flat_map(|it| [&mut it.from, &mut it.to]);
-        for end in ends.filter(|it| it.owner == "Job") {
+        let of_requests = (record.requests.iter_mut()).flat_map(|it| [&mut it.from, &mut it.to]);
+        for end in ends.chain(of_requests).filter(|it| it.owner == "Job") {
             if let Some(name) = self
                 .cron_jobs
                 .get(&(end.namespace.clone(), end.name.clone()))
@@ -116,6 +117,7 @@ impl Cluster {
                 (end.name, end.owner) = (name.clone(), CRON_JOB.to_owned());
             }
         }
+        record.sum_requests();
     }
 
     /// Returns a sentence if an object's network has a family that only the real cluster may have.

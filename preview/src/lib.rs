@@ -29,6 +29,7 @@ mod names;
 mod ports;
 mod possible;
 mod recorded;
+mod requests;
 mod rules;
 mod sample;
 mod services;
@@ -45,5 +46,5 @@ pub mod internal {
     pub use crate::assertion::Statement;
     pub use crate::change::Change;
     pub use crate::cluster::{Cluster, Origin};
-    pub use crate::suggest::suggest;
+    pub use crate::suggest::{Suggestion, suggest};
 }

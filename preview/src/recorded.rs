@@ -19,15 +19,18 @@ use crate::domains::{Domains, is_named_by};
 use crate::ends::{End, Ends, Kind};
 use crate::possible::Line;
 use crate::services::Way;
-use crate::situations::{Pair, Reason, Receiver, Shift, Situations};
+use crate::situations::{Pair, Proxied, Reason, Receiver, Shift, Situations};
 use crate::world::family_of;
 
 /// Recorded connections that break, or may break.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Broken {
     pub(crate) from: String,
     pub(crate) to: String,
     pub(crate) port: String,
+    /// The method and the path, if only some requests are affected. `count` then counts these.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) request: Option<String>,
     pub(crate) rule: String,
     pub(crate) count: u64,
     pub(crate) last_ms: u64,
@@ -138,6 +141,7 @@ impl<'a> Recorded<'a> {
                 from: names.0,
                 to: names.1,
                 port: names.2,
+                request: None,
                 rule: rule.to_owned(),
                 count: 0,
                 last_ms: 0,
@@ -168,6 +172,7 @@ impl<'a> Recorded<'a> {
                 from,
                 to,
                 port,
+                request: None,
                 rule,
                 count,
                 last_ms,
@@ -175,6 +180,36 @@ impl<'a> Recorded<'a> {
             }
         });
         lines.collect()
+    }
+
+    /// Returns the lines that meet HTTP rules after the change, each with the rules of all its pairs
+    /// that stay open.
+    pub(crate) fn proxied(
+        &self,
+        situations: &mut Situations<'_>,
+    ) -> Vec<(&'a Connection, BTreeSet<Proxied>)> {
+        let has_rules = |it: &Proxied| !it[1].is_empty();
+        if !situations
+            .proxied
+            .iter()
+            .flatten()
+            .any(|it| has_rules(&it.1))
+        {
+            return Vec::new();
+        }
+        let lines = self.candidates.iter().map(|candidate| {
+            let (line, mut ways) = (candidate.line, BTreeSet::new());
+            for pair in candidate.direct.iter().chain(&candidate.through_services) {
+                situations.describe(*pair);
+                let ranges = situations.number().map(|it| &situations.proxied[it]);
+                let is_front = matches!(pair.to, Receiver::Front(_));
+                let ranges = ranges.into_iter().flatten();
+                let own = ranges.filter(|it| is_front || it.0.has(line.protocol, line.port));
+                ways.extend(own.map(|it| it.1.clone()));
+            }
+            (line, ways)
+        });
+        lines.filter(|it| it.1.iter().any(has_rules)).collect()
     }
 
     /// Returns whether a line breaks for certain, and why. `None` if it keeps working.

@@ -211,7 +211,11 @@ impl Rule {
     }
 
     pub(crate) fn allows(&self) -> bool {
-        self.row.action.starts_with("allow") || http::ticket_of(&self.row).is_some()
+        self.row.action.starts_with("allow") || self.is_proxied()
+    }
+
+    pub(crate) fn is_proxied(&self) -> bool {
+        http::ticket_of(&self.row).is_some()
     }
 
     /// Returns the HTTP rules of the ACL as a text. `None` if it allows all requests or none.

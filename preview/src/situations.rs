@@ -59,6 +59,10 @@ pub(crate) enum Reason {
     Other(Arc<str>),
 }
 
+/// The ACLs with HTTP rules that an open connection meets in each world, as positions among all
+/// rules.
+pub(crate) type Proxied = [Vec<usize>; 2];
+
 /// See the [module](self).
 pub(crate) struct Situations<'a> {
     ends: &'a Ends,
@@ -73,6 +77,8 @@ pub(crate) struct Situations<'a> {
     /// The HTTP rules that an open connection has only before the change, and only after it, as
     /// positions among all rules.
     pub(crate) filters: [BTreeSet<usize>; 2],
+    /// For each situation, the ranges that stay open, with their HTTP rules.
+    pub(crate) proxied: Vec<Vec<(Ports, Proxied)>>,
     /// Number of the ranges of ports in `examples`.
     ranges: usize,
     /// The situation of the pair that was described last.
@@ -99,6 +105,7 @@ impl<'a> Situations<'a> {
             shifts: Vec::new(),
             verdicts: Vec::new(),
             filters: Default::default(),
+            proxied: Vec::new(),
             ranges: 0,
             key: Vec::new(),
             met: Default::default(),
@@ -166,6 +173,7 @@ impl<'a> Situations<'a> {
         for (pair, ranges) in std::mem::take(&mut self.examples) {
             self.describe(pair);
             let absences = [0, 1].map(|world| self.route(pair, world).err());
+            let mut proxied = Vec::new();
             let shifts = ranges.into_iter().map(|ports| {
                 let mut fates = [0, 1].map(|world| match absences[world] {
                     None => fates[world].next().unwrap_or_default(),
@@ -176,7 +184,7 @@ impl<'a> Situations<'a> {
                 });
                 let shift = self.shift(pair, &fates);
                 if shift == Shift::StaysOpen {
-                    self.compare_filters(&fates);
+                    proxied.push((ports, self.compare_filters(&fates)));
                 }
                 fates[0] = Fate {
                     is_delivered: !fates[1].is_delivered,
@@ -187,22 +195,27 @@ impl<'a> Situations<'a> {
             let (shifts, verdicts) = shifts.unzip();
             self.shifts.push(shifts);
             self.verdicts.push(verdicts);
+            self.proxied.push(proxied);
         }
     }
 
-    /// Notes the HTTP rules that only one fate of the described pair has met.
-    fn compare_filters(&mut self, fates: &[Fate; 2]) {
+    /// Returns the HTTP rules that the fates of the described pair have met, and notes those that
+    /// only one has.
+    fn compare_filters(&mut self, fates: &[Fate; 2]) -> Proxied {
         let rules = &self.ends.rules.all;
-        let filters = [0, 1].map(|world| {
+        let proxied = [0, 1].map(|world| {
             let met = self.met[world].iter().copied();
             let met = met.filter(|it| fates[world].acls.contains(&rules[*it].row.uuid));
-            Vec::from_iter(met.filter_map(|it| Some((it, rules[it].requests()?))))
+            Vec::from_iter(met.filter(|it| rules[*it].is_proxied()))
         });
+        let limiting = |it: &usize| Some((*it, rules[*it].requests()?));
+        let filters = (proxied.each_ref()).map(|it| Vec::from_iter(it.iter().filter_map(limiting)));
         for (own, other) in [(0, 1), (1, 0)] {
             let is_kept = |text| filters[other].iter().any(|it| it.1 == text);
             let changed = filters[own].iter().filter(|it| !is_kept(it.1));
             self.filters[own].extend(changed.map(|it| it.0));
         }
+        proxied
     }
 
     fn has_changed_front(&self, pair: Pair) -> bool {

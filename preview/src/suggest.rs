@@ -7,6 +7,7 @@
 //!
 //! Must not: allow more than the record shows, except for the cluster's DNS.
 
+mod http;
 mod selector;
 mod sweeps;
 
@@ -19,34 +20,55 @@ use weft_inspect::internal::connections::{
     Connection, Connections, End, EndKind, Transport, Verdict,
 };
 use weft_inspect::internal::list;
-use weft_inspect::internal::policy::{Peer, Policy, Rule, Selector, comment};
+use weft_inspect::internal::policy::{HttpPolicy, HttpRule, Peer, Policy, Rule, Selector, comment};
 use weft_northd::{ObjectRef, internal::Resource};
+use weft_requests::internal::Entry;
 
+use self::http::Http;
 use self::sweeps::Sweeps;
 use crate::change;
-use crate::cluster::{Cluster, WorkloadId};
+use crate::cluster::{Cluster, Group, WorkloadId};
 use crate::recorded::name;
 
-/// Returns the policies as YAML. With `is_staged`, they have the annotation of staged policies.
+/// The kind of policies to write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Suggestion<'a> {
+    /// NetworkPolicies.
+    Enforced,
+    /// The same with the annotation of staged policies.
+    Staged,
+    /// NetworkPolicies, and CiliumNetworkPolicies for the ports with HTTP: those with recorded
+    /// requests, and these. Without any, ports are guessed by their names.
+    Http(&'a [u16]),
+}
+
+/// Returns the policies as YAML.
 ///
 /// # Errors
-/// A sentence for the user, if the namespace has no workloads, or if a staged policy would replace
-/// an enforced one.
+/// A sentence for the user, if the namespace has no workloads, if a staged policy would replace an
+/// enforced one, or if the cluster would ignore HTTP rules.
 pub fn suggest(
     cluster: &Cluster,
     namespace: &str,
     record: &Connections,
-    is_staged: bool,
+    kind: Suggestion<'_>,
 ) -> Result<String, String> {
-    let lines = &record.connections;
+    let (lines, is_staged) = (&record.connections, kind == Suggestion::Staged);
+    let http = match kind {
+        Suggestion::Http(_) if !cluster.features.enforces_cilium => return Err(NOT_ENFORCED.into()),
+        Suggestion::Http(ports) => Some(Http::new(record, ports)),
+        Suggestion::Enforced | Suggestion::Staged => None,
+    };
     let suggesting = Suggesting {
         cluster,
+        http,
         sweeps: Sweeps::new(cluster, lines),
         dns_pods: dns_selector(cluster),
     };
     let to_dns = dns(cluster, &suggesting.dns_pods);
     let mut text = String::from_iter(record.coverage.with_length().iter().map(|it| comment(it)));
     let (mut names, mut documents) = (BTreeSet::new(), Vec::new());
+    let mut with_http = BTreeSet::new();
     let groups = cluster.groups_in(namespace);
     for (id, group) in groups.filter(|it| it.1.examples().any(|pod| !pod.is_on_host)) {
         let mut notes = BTreeSet::new();
@@ -56,8 +78,8 @@ pub fn suggest(
             ));
             continue;
         };
-        let [ingress, mut egress] =
-            [false, true].map(|is_egress| suggesting.rules(id, lines, is_egress, &mut notes));
+        let [(ingress, http_rules), (mut egress, _)] =
+            [false, true].map(|it| suggesting.rules((id, group), lines, it, &mut notes));
         egress.push(to_dns.clone());
         let unrecorded = group.unrecorded_ports(id, lines);
         if !unrecorded.is_empty() {
@@ -84,7 +106,19 @@ pub fn suggest(
             egress: Some(egress),
         };
         let notes = String::from_iter(notes.iter().take(NOTES_MAX).map(|it| comment(it)));
-        documents.push((policy.name.clone(), format!("---\n{notes}{policy}")));
+        // It comes first, because the NetworkPolicy that it replaces may still allow its ports.
+        let mut first = String::new();
+        if !http_rules.is_empty() {
+            with_http.insert(policy.name.clone());
+            let http = HttpPolicy {
+                namespace: namespace.to_owned(),
+                name: policy.name.clone(),
+                selector: policy.selector.clone(),
+                rules: http_rules,
+            };
+            first = format!("{http}---\n");
+        }
+        documents.push((policy.name.clone(), format!("---\n{notes}{first}{policy}")));
     }
     if documents.is_empty() {
         return Err(format!("Namespace {namespace} has no pods with labels."));
@@ -104,6 +138,7 @@ pub fn suggest(
     let of_cilium = cluster.objects.iter().filter(|(id, object)| {
         id.kind == "CiliumNetworkPolicy" && id.namespace == namespace && !change::is_staged(object)
     });
+    let of_cilium = of_cilium.filter(|it| !with_http.contains(&it.0.name));
     let of_cilium = of_cilium.map(|it| it.0.to_string());
     let others = Vec::from_iter(others.into_iter().cloned().chain(of_cilium));
     if !others.is_empty() {
@@ -118,19 +153,22 @@ pub fn suggest(
 
 struct Suggesting<'a> {
     cluster: &'a Cluster,
+    http: Option<Http<'a>>,
     sweeps: Sweeps,
     dns_pods: Selector,
 }
 
 impl Suggesting<'_> {
-    /// Returns the rules of one direction. Peers with the same ports share a rule.
+    /// Returns the plain rules and the HTTP rules of one direction. Peers with the same ports share
+    /// a rule.
     fn rules(
         &self,
-        id: &WorkloadId,
+        (id, group): (&WorkloadId, &Group),
         lines: &[Connection],
         is_egress: bool,
         notes: &mut BTreeSet<String>,
-    ) -> Vec<Rule> {
+    ) -> (Vec<Rule>, Vec<HttpRule>) {
+        let mut filtered = BTreeMap::<(u16, Vec<Entry>), BTreeMap<_, _>>::new();
         let mut ports = BTreeMap::<(String, Vec<Peer>), BTreeSet<_>>::new();
         let mut refused = BTreeMap::<_, BTreeSet<_>>::new();
         let mut allowed = BTreeSet::new();
@@ -143,10 +181,21 @@ impl Suggesting<'_> {
             if !names(own, id) || other.is_own_node() {
                 continue;
             }
-            let port = self.port(line);
-            match port.and_then(|port| Ok((port, self.peers(other, is_egress, notes)?))) {
-                Ok(((_, 53), _)) if is_egress && self.is_dns(other) => {}
-                Ok((port, peers)) => {
+            let http = self.http.as_ref();
+            let http = http.filter(|_| !is_egress && other.kind == EndKind::Workload);
+            let rule = self.port(line).and_then(|port| {
+                let peers = self.peers(other, is_egress, notes)?;
+                let entries = http.map_or(Ok(None), |it| it.entries(line, group, notes))?;
+                Ok((port, peers, entries))
+            });
+            match rule {
+                Ok(((_, 53), ..)) if is_egress && self.is_dns(other) => {}
+                Ok(((_, port), peers, Some(entries))) => {
+                    allowed.insert((name(other), line.port_text()));
+                    let clients = filtered.entry((port, entries)).or_default();
+                    clients.insert(name(other), peers);
+                }
+                Ok((port, peers, None)) => {
                     allowed.insert((name(other), line.port_text()));
                     ports.entry((name(other), peers)).or_default().insert(port);
                 }
@@ -179,7 +228,19 @@ impl Suggesting<'_> {
             peers: peers.into_iter().collect(),
             ports,
         });
-        rules.collect()
+        let filtered = filtered.into_iter().map(|((port, entries), clients)| {
+            let peers = clients.values().flatten().filter_map(|it| match it {
+                Peer::Pods(namespace, selector) => Some((namespace.clone(), selector.clone())),
+                Peer::Network(..) => None,
+            });
+            HttpRule {
+                comment: list(clients.keys()),
+                peers: peers.collect(),
+                port,
+                entries,
+            }
+        });
+        (rules.collect(), filtered.collect())
     }
 
     /// Returns the port of a line, or why no rule may allow it.
@@ -300,5 +361,7 @@ fn dns_service(cluster: &Cluster) -> Option<&ServiceSpec> {
     }
 }
 
+const NOT_ENFORCED: &str =
+    "This cluster does not enforce HTTP rules; set ciliumPolicies to enforce, or leave --http out.";
 /// Most comments before one policy.
 const NOTES_MAX: usize = 100;

@@ -5,6 +5,7 @@ mod cilium;
 mod guard;
 mod models;
 mod record;
+mod requests;
 mod suggestions;
 
 use std::path::Path;
@@ -62,9 +63,10 @@ fn lines(cluster: &Cluster, change: Change, record: &Record, lists: &[&str]) -> 
     let mut lines = Vec::new();
     for list in lists {
         for line in facts[list].as_array().unwrap() {
-            let [from, to, ports, port, family, rule] =
-                ["from", "to", "ports", "port", "family", "rule"].map(|it| words(&line[it]));
-            let text = format!("{list} {from} > {to} {ports}{port} {family}");
+            let [from, to, ports, port, family, request, rule] =
+                ["from", "to", "ports", "port", "family", "request", "rule"]
+                    .map(|it| words(&line[it]));
+            let text = format!("{list} {from} > {to} {ports}{port} {family}{request}");
             lines.push(format!("{}: {rule}", text.trim_end()));
         }
     }

@@ -81,6 +81,7 @@ pub(crate) enum Effect {
     after_help = "Examples:
   weft suggest shop > policies.yaml
   weft suggest shop --staged | kubectl apply -f -
+  weft suggest shop --http=8080,9000
   weft suggest shop --manifests net --record connections.json
 
 It applies nothing. The policies go to stdout, and their preview goes to stderr.
@@ -94,6 +95,18 @@ pub(crate) struct Suggest {
     /// Write staged policies: weft does not enforce them, and shows what they would deny
     #[arg(long)]
     pub(crate) staged: bool,
+
+    /// Add HTTP rules for connections from pods. A port first gets a rule that only records, and in
+    /// a later run the recorded requests [default: 80, 8080, and ports named like http or grpc]
+    #[arg(
+        long,
+        value_name = "PORTS",
+        num_args = 0..=1,
+        require_equals = true,
+        value_delimiter = ',',
+        conflicts_with = "staged"
+    )]
+    pub(crate) http: Option<Vec<u16>>,
 
     #[command(flatten)]
     pub(crate) sources: Sources,

@@ -122,6 +122,7 @@ pub(super) async fn record(
             .as_ref()
             .map_or(Detail::Workloads, |_| Detail::Pods),
         namespace,
+        has_requests: true,
         ..Selection::default()
     };
     Ok(

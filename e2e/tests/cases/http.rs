@@ -7,6 +7,7 @@
 //! The tests of `proxy/` cover the protocols and bad requests.
 
 mod peers;
+mod recording;
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -19,6 +20,7 @@ use weft_e2e::internal::{DNS_MANIFESTS, Dnsmasq};
 use weft_fabric::probe::Family;
 
 use self::peers::{Client, Proxy, RULES, Server, must_get};
+pub(super) use self::recording::recorded_requests_become_rules_and_a_preview_replays_them;
 use super::domain_names::{must_resolve, record};
 use super::encapsulation::{change_to, uninstall};
 use super::host::{Hosts, outside_of};

@@ -311,6 +311,7 @@ cases! {
     http::egress_rules_filter_requests_to_the_outside_and_confine_the_proxy.datapath(),
     http::rules_for_a_domain_name_filter_the_requests_to_its_addresses.datapath(),
     http::a_rollout_of_the_proxy_fails_no_request,
+    http::recorded_requests_become_rules_and_a_preview_replays_them.datapath(),
     http::rules_at_both_ends_apply_over_vxlan.datapath(),
     http::rules_at_both_ends_apply_without_encapsulation.datapath(),
     http::connections_follow_their_rules_and_replicas_also_without_a_controller.datapath(),

@@ -2,7 +2,7 @@
 
 use super::record::record;
 use super::*;
-use crate::internal::suggest;
+use crate::internal::{Suggestion, suggest};
 
 const USUAL: [&str; 6] = [
     "shop/web shop/db 5432 shop/db:5432",
@@ -15,14 +15,14 @@ const USUAL: [&str; 6] = [
 
 /// Returns the suggested policies without their comments.
 fn rules(cluster: &Cluster, lines: &[&str]) -> Vec<String> {
-    let text = suggest(cluster, "shop", &record(lines), false).unwrap();
+    let text = suggest(cluster, "shop", &record(lines), Suggestion::Enforced).unwrap();
     let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
     lines.map(str::to_owned).collect()
 }
 
 #[test]
 fn the_policies_are_readable() {
-    let text = suggest(&shop(""), "shop", &record(&USUAL), false).unwrap();
+    let text = suggest(&shop(""), "shop", &record(&USUAL), Suggestion::Enforced).unwrap();
     let expected = "
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -58,7 +58,7 @@ fn the_rule_for_dns_has_the_pods_and_the_target_port_of_the_configured_service()
   spec: {{containers: [{{name: main, ports: [{{name: dns, containerPort: 5353}}]}}]}}}}"
         ));
         cluster.features.dns_service = ("office".to_owned(), "names".to_owned());
-        let text = suggest(&cluster, "shop", &record(&USUAL), false).unwrap();
+        let text = suggest(&cluster, "shop", &record(&USUAL), Suggestion::Enforced).unwrap();
         let expected = "{kubernetes.io/metadata.name: office}}
       podSelector: {matchLabels: {dns: default}}
     ports: [{port: 5353}, {port: 5353, protocol: UDP}]";
@@ -72,7 +72,7 @@ fn the_policies_open_exactly_the_recorded_connections() {
     let canary = workload("Deployment", "canary", "app: web, track: 'yes'");
     let closed = policy("closed", "podSelector: {}, policyTypes: [Ingress, Egress]");
     let cluster = shop(&format!("{canary}\n---\n{closed}"));
-    let text = suggest(&cluster, "shop", &record(&USUAL), false).unwrap();
+    let text = suggest(&cluster, "shop", &record(&USUAL), Suggestion::Enforced).unwrap();
     assert!(
         text.contains("may allow more until you delete them: closed."),
         "{text}"
@@ -122,7 +122,7 @@ fn a_sweep_widens_no_policy() {
     ] {
         let all = [&USUAL[..], sweep].concat();
         assert_eq!(rules(&cluster, &all), rules(&cluster, &USUAL), "{sweep:?}");
-        let text = suggest(&cluster, "shop", &record(&all), false).unwrap();
+        let text = suggest(&cluster, "shop", &record(&all), Suggestion::Enforced).unwrap();
         assert!(
             text.contains("because it may be part of a sweep."),
             "{text}"
@@ -135,7 +135,13 @@ fn a_sweep_widens_no_policy() {
 #[test]
 fn each_policy_has_a_name_of_its_own() {
     let both = [("api.v1", "v: a"), ("api-v1", "v: b")].map(|it| workload("Job", it.0, it.1));
-    let text = suggest(&shop(&both.join("\n---\n")), "shop", &record(&[]), false).unwrap();
+    let text = suggest(
+        &shop(&both.join("\n---\n")),
+        "shop",
+        &record(&[]),
+        Suggestion::Enforced,
+    )
+    .unwrap();
     assert_eq!(read(&text).objects.len(), 5, "{text}");
 }
 
@@ -144,7 +150,7 @@ fn a_port_that_the_record_may_lack_is_named() {
     let game = "{kind: Pod, metadata: {name: game, labels: {app: game}},
       spec: {containers: [{name: c, ports: [{containerPort: 51820, protocol: UDP}]}]}}";
     let (cluster, record) = (shop(game), record(&[]));
-    let text = suggest(&cluster, "shop", &record, false).unwrap();
+    let text = suggest(&cluster, "shop", &record, Suggestion::Enforced).unwrap();
     assert!(text.contains("may lack connections to udp:51820"), "{text}");
     let answer = Preview::new(&cluster, apply(&text));
     let answer = answer.answer(&Record::Read(record.into()), Guard::default(), &[]);
@@ -159,7 +165,7 @@ fn no_label_or_name_adds_a_line() {
         &cluster,
         "shop",
         &record(&["shop/a\nkind:Secret shop/db 1"]),
-        false,
+        Suggestion::Enforced,
     )
     .unwrap();
     assert!(
