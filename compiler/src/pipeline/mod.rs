@@ -28,6 +28,7 @@ pub(crate) mod priority;
 pub mod register;
 pub(crate) mod stage;
 pub mod table;
+pub(crate) mod tcp_flags;
 pub mod zone;
 
 pub use crate::legacy::flows::Stage;

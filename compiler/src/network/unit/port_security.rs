@@ -22,7 +22,7 @@ use crate::network::model::address::{Security, link_local};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
-use crate::service::balancer::flow::{ACK, RST};
+use crate::pipeline::tcp_flags::{ACK, RST};
 
 pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, here: &Scope) {
     let mut flows = Flows {

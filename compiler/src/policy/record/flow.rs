@@ -28,6 +28,7 @@ use crate::output::physical::{MULTICAST, set_bits};
 use crate::pipeline::ct_state::{DNAT, ESTABLISHED, REPLY, TRACKED};
 use crate::pipeline::register::{FLAGS, OPENS, POINT};
 use crate::pipeline::stage::Stage;
+use crate::pipeline::tcp_flags::{ACK, SYN};
 use crate::pipeline::{TableId, priority, table};
 use crate::policy::acl::step::Step;
 use crate::punts::packet::kind::Kind;
@@ -223,6 +224,3 @@ fn set_flags(value: u32, mask: u32) -> Action {
 const CLIENT_PORT: u16 = 1 << 15;
 /// The bit of `ip_frag` for all fragments but the first.
 const LATER: u8 = 1 << 1;
-/// Bits of `tcp_flags`.
-const SYN: u16 = 1 << 1;
-const ACK: u16 = 1 << 4;

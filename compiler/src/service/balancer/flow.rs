@@ -34,7 +34,6 @@ use std::net::IpAddr;
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Predicate, Replacement, Symbol, inport};
 
-pub(crate) use self::answer::{ACK, RST, SYN};
 pub(crate) use self::hairpin::of_port as hairpins;
 pub(crate) use self::router::{compile_balancer as compile_of_router, compile_router};
 use crate::cells::cell::{self, Reader};

@@ -35,6 +35,7 @@ use crate::output::lowering::{look_up, port_zone, resubmit, subfield, track};
 use crate::output::physical::{set_bits, set_flag};
 use crate::pipeline::register::{self, BLOCKED, ENDED, NATTED, access};
 use crate::pipeline::stage::Stage;
+use crate::pipeline::tcp_flags::{ACK, FIN, RST, SYN};
 use crate::pipeline::{Cookie, TableId, ct_state, priority, table};
 use crate::punts::packet::{IP4, IP6};
 
@@ -233,11 +234,6 @@ const IS_CHECKED: u32 = 1 << 1;
 const IS_LATE: u32 = 1 << 2;
 /// IP protocol.
 const TCP: u8 = 6;
-/// Bits of `tcp_flags`.
-const FIN: u16 = 1;
-pub(crate) const SYN: u16 = 1 << 1;
-pub(crate) const RST: u16 = 1 << 2;
-pub(crate) const ACK: u16 = 1 << 4;
 /// Bits of `ct_state` for tracked packets: a reply, a new connection, a known connection, and an
 /// error about one.
 const REPLY: u128 = ct_state::TRACKED | ct_state::REPLY;

@@ -15,9 +15,9 @@ use crate::output::physical::set_bits;
 use crate::pipeline::ct_state::{INVALID, NEW, RELATED, REPLY, TRACKED};
 use crate::pipeline::register::{FLAGS, detour, mode};
 use crate::pipeline::stage::Stage;
+use crate::pipeline::tcp_flags::{ACK, SYN};
 use crate::pipeline::{GroupId, TableId, priority, table};
 use crate::policy::acl::flow::reply::{in_mode, set_mode};
-use crate::service::balancer::flow::{ACK, SYN};
 
 pub(super) fn compile(add: &mut impl AddPhysical, direction: Direction) {
     begin(add, direction);
