@@ -72,13 +72,9 @@ impl Domains {
 
     /// Returns the names of rules that match one of these.
     fn matching<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Vec<Pattern> {
-        let all = names.into_iter().flat_map(|name| {
-            let globs = self.names.range(Pattern::globs());
-            let globs = globs.filter(|it| it.matches(name)).cloned();
-            let others = Pattern::matching(name).filter(|it| self.names.contains(it));
-            others.chain(globs)
-        });
-        Vec::from_iter(BTreeSet::from_iter(all))
+        let within = |range| self.names.range(range).map(|it| (it, ()));
+        let all = (names.into_iter()).flat_map(|name| Pattern::look_up(name, within));
+        Vec::from_iter(BTreeSet::from_iter(all.map(|it| it.0.clone())))
     }
 }
 

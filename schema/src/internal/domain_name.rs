@@ -11,7 +11,7 @@
 //! resolved the name to. So a reader that does not know the key allows nothing.
 
 use std::fmt;
-use std::ops::Range;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -77,10 +77,21 @@ impl Pattern {
         self.0.starts_with(GLOB)
     }
 
+    /// Returns the entries of a sorted collection whose patterns match a name in lower case.
+    /// `range` returns its entries within a range. Of all patterns, only globs are compared one by
+    /// one.
+    pub fn look_up<'a, T, I: Iterator<Item = (&'a Pattern, T)>>(
+        name: &str,
+        range: impl FnMut(RangeInclusive<Pattern>) -> I,
+    ) -> impl Iterator<Item = I::Item> {
+        let others = Pattern::matching(name).map(|it| it.clone()..=it);
+        let candidates = others.chain([Pattern::globs()]).flat_map(range);
+        candidates.filter(move |it| it.0.matches(name))
+    }
+
     /// Returns a range of patterns that contains all globs, and few others.
-    #[must_use]
-    pub fn globs() -> Range<Pattern> {
-        Pattern(GLOB.into())..Pattern([GLOB, "~"].concat().into())
+    fn globs() -> RangeInclusive<Pattern> {
+        Pattern(GLOB.into())..=Pattern([GLOB, "~"].concat().into())
     }
 
     /// Returns whether it matches a name in lower case.

@@ -58,10 +58,8 @@ impl QueryRules {
             return None;
         }
         let name = text(query.sole_question().ok()?.qname());
-        let globs = self.tickets.range(Pattern::globs());
-        let globs = globs.filter(|it| it.0.matches(&name)).map(|it| it.1);
-        let plain = Pattern::matching(&name).filter_map(|it| self.tickets.get(&it));
-        let tickets = BTreeSet::from_iter(plain.chain(globs).flatten().map(|it| u128::from(*it)));
+        let tickets = Pattern::look_up(&name, |it| self.tickets.range(it)).flat_map(|it| it.1);
+        let tickets = BTreeSet::from_iter(tickets.map(|it| u128::from(*it)));
         let field = Field::Reg(register::TICKET);
         let tried = metadata
             .exact_value(field)

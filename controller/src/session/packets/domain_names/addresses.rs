@@ -103,11 +103,9 @@ impl Addresses {
 
     /// Takes an answer. Returns whether a rule matches one of its names.
     pub(super) fn learn(&mut self, answer: &DnsAnswer, now: Instant) -> bool {
-        let matching = answer.names.iter().flat_map(|name| Pattern::matching(name));
-        let matching = matching.filter_map(|it| Some(self.rules.get_key_value(&it)?.0.clone()));
-        let globs = self.rules.range(Pattern::globs()).map(|(glob, _)| glob);
-        let globs = globs.filter(|glob| answer.names.iter().any(|it| glob.matches(it)));
-        let patterns = BTreeSet::from_iter(matching.chain(globs.cloned()));
+        let names = answer.names.iter();
+        let rules = names.flat_map(|name| Pattern::look_up(name, |it| self.rules.range(it)));
+        let patterns = BTreeSet::from_iter(rules.map(|it| it.0.clone()));
         if patterns.is_empty() {
             return false;
         }
