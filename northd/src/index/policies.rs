@@ -269,7 +269,8 @@ impl Policies {
             self.admit(&namespace);
         }
         self.changed.extend(self.proxies.translate(cluster));
-        PlannedSpecs((self.http).translate(&self.entries, &self.routers, cluster, problems))
+        let inputs = (&self.entries, &self.named_ports);
+        PlannedSpecs((self.http).translate(inputs, &self.routers, cluster, problems))
     }
 
     /// Recomputes the ACLs of the dirty policies, and the members of their new groups.
@@ -316,7 +317,7 @@ impl Policies {
             let flows = entry.estimate(&id.namespace, &self.named_ports);
             let before = std::mem::replace(&mut entry.flows, flows);
             self.budget.replace(&id.namespace, before, flows);
-            if before != flows {
+            if before != flows || entry.written().iter().any(Spec::names_requests) {
                 self.http.mark_dirty(&id.namespace);
             }
             self.dirty.push(id);

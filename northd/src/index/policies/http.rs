@@ -18,6 +18,7 @@
 //! - The document fits into a ConfigMap. If the namespaces need more together, the largest ones are
 //!   cut to an equal size, the *share*. So no namespace displaces the rules of a smaller one.
 
+mod aliases;
 mod outcome;
 mod plan;
 mod scope;
@@ -36,6 +37,7 @@ use self::source::Source;
 use self::tickets::Tickets;
 use super::Entry;
 use super::budget::NAMESPACE_FLOWS;
+use super::named_ports::NamedPorts;
 use super::spec::Spec;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{NetworkId, PolicyId};
@@ -70,7 +72,8 @@ struct Namespace {
     wanted: usize,
 }
 
-type Entries = BTreeMap<PolicyId, Box<Entry>>;
+/// All policies, and the numbers of their named ports.
+type Inputs<'a> = (&'a BTreeMap<PolicyId, Box<Entry>>, &'a NamedPorts);
 
 impl Http {
     /// Records a new, changed or removed policy of any kind.
@@ -91,7 +94,7 @@ impl Http {
         self.mark_dirty(&id.namespace);
     }
 
-    /// Marks a namespace whose flow budget or routers may have changed.
+    /// Marks a namespace whose flow budget, routers or named ports may have changed.
     pub(super) fn mark_dirty(&mut self, namespace: &str) {
         let known = self.namespaces.get_key_value(namespace);
         self.dirty.extend(known.map(|it| Arc::clone(it.0)));
@@ -101,7 +104,7 @@ impl Http {
     /// planned specs, with these.
     pub(super) fn translate(
         &mut self,
-        entries: &Entries,
+        (entries, named_ports): Inputs<'_>,
         routers: &BTreeSet<Arc<str>>,
         cluster: &Cluster<'_>,
         problems: &mut Problems,
@@ -110,7 +113,7 @@ impl Http {
             problems.set(Subject::Requests(id), Vec::new());
         }
         let mut changed = Vec::new();
-        for name in self.plan_dirty(entries, cluster) {
+        for name in self.plan_dirty((entries, named_ports), cluster) {
             let Some(namespace) = self.namespaces.get(&name) else {
                 continue;
             };
@@ -143,7 +146,7 @@ impl Http {
     }
 
     /// Returns the namespaces whose plans or tickets may have changed.
-    fn plan_dirty(&mut self, entries: &Entries, cluster: &Cluster<'_>) -> BTreeSet<Arc<str>> {
+    fn plan_dirty(&mut self, inputs: Inputs<'_>, cluster: &Cluster<'_>) -> BTreeSet<Arc<str>> {
         let mut dirty = std::mem::take(&mut self.dirty);
         if dirty.is_empty() {
             return dirty;
@@ -153,7 +156,7 @@ impl Http {
             dirty.extend(self.namespaces.keys().cloned());
         }
         for name in &dirty {
-            let plan = self.plan(name, NAMESPACE_BYTES, entries, cluster);
+            let plan = self.plan(name, NAMESPACE_BYTES, inputs, cluster);
             if let Some(namespace) = self.namespaces.get_mut(name) {
                 let wanted = if name.is_empty() { 0 } else { plan.bytes };
                 let before = std::mem::replace(&mut namespace.wanted, wanted);
@@ -172,7 +175,7 @@ impl Http {
             cut.extend(large.map(|it| Arc::clone(it.0)));
         }
         for name in &cut {
-            let plan = self.plan(name, self.bytes_of(name), entries, cluster);
+            let plan = self.plan(name, self.bytes_of(name), inputs, cluster);
             if let Some(namespace) = self.namespaces.get_mut(name) {
                 namespace.plan = plan;
             }
@@ -193,7 +196,7 @@ impl Http {
         &self,
         name: &Arc<str>,
         bytes: usize,
-        entries: &Entries,
+        (entries, named_ports): Inputs<'_>,
         cluster: &Cluster<'_>,
     ) -> Plan {
         let own = self.namespaces.get(name).into_iter();
@@ -203,7 +206,11 @@ impl Http {
         own.sort_by_key(|it| it.1.created);
         let sources = own.into_iter().flat_map(|(id, entry)| {
             let written = entry.written().iter().map(Spec::flows).sum();
-            Source::all_of(id, entry.written(), entry.flows.saturating_sub(written))
+            let mut all = Source::all_of(id, entry.written(), entry.flows.saturating_sub(written));
+            for it in &mut all {
+                it.names = aliases::names_by_number(&it.scope, &entry.selectors, named_ports);
+            }
+            all
         });
         if name.is_empty() {
             return Plan::new(sources.collect(), &Plan::default(), bytes, NAMESPACE_FLOWS);

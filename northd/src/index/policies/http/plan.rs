@@ -22,6 +22,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_schema::internal::http::Direction;
 
+use super::aliases;
 use super::scope::{Scope, Steps};
 use super::source::Source;
 use crate::diagnostic::{Diagnostic, IGNORED};
@@ -92,6 +93,8 @@ impl Plan {
         for at in of_cluster.sources.len()..plan.sources.len() {
             plan.add(at, of_cluster, &mut left, &mut steps);
         }
+        let aliased = aliases::problems(&plan.sources, of_cluster.sources.len(), Steps(STEPS));
+        plan.problems.extend(aliased);
         plan.bytes = bytes.saturating_sub(left.bytes);
         plan
     }

@@ -137,12 +137,49 @@ impl Scope {
     }
 
     pub(super) fn names_ports(&self) -> bool {
-        self.ports.iter().any(|it| it.name.is_some())
+        self.names().next().is_some()
+    }
+
+    /// Returns the names of its ports.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.ports.iter().filter_map(|it| it.name.as_deref())
+    }
+
+    /// Returns whether it has this port regardless of any name.
+    pub(super) fn has_number(&self, number: u16) -> bool {
+        let mut unnamed = self.ports.iter().filter(|it| it.name.is_none());
+        unnamed.any(|it| (it.numbers.0..=it.numbers.1).contains(&number))
+    }
+
+    /// Returns the pods that give its port names their numbers.
+    pub(super) fn receivers(&self) -> Vec<PodSelector> {
+        let of_peer = |peer: &Peer| match peer {
+            Peer::Pods(pods) => Some(pods.clone()),
+            _ => None,
+        };
+        match (self.direction, &self.peers) {
+            (Direction::Ingress, _) => vec![self.pods.clone()],
+            (Direction::Egress, None) => vec![PodSelector::all()],
+            (Direction::Egress, Some(peers)) => peers.iter().filter_map(of_peer).collect(),
+        }
+    }
+
+    /// Returns the connections between its pods and its peers, to any port.
+    pub(super) fn on_all_ports(&self) -> Self {
+        let all = TcpPort {
+            name: None,
+            numbers: ANY_NUMBER,
+        };
+        Self {
+            ports: [all].into(),
+            ..self.clone()
+        }
     }
 }
 
 impl TcpPort {
     /// Ports with different names count as different, although a pod may give both one number.
+    /// `aliases.rs` reports that.
     fn and(&self, other: &Self) -> Option<Self> {
         let first = self.numbers.0.max(other.numbers.0);
         let last = self.numbers.1.min(other.numbers.1);
@@ -182,7 +219,7 @@ impl fmt::Display for TcpPort {
 
 impl Steps {
     /// Counts the comparison of each of `one` items with each of `other` items.
-    fn take(&mut self, one: usize, other: usize) -> Result<(), Exhausted> {
+    pub(super) fn take(&mut self, one: usize, other: usize) -> Result<(), Exhausted> {
         let left = self.0.checked_sub(one.saturating_mul(other));
         self.0 = left.ok_or(Exhausted)?;
         Ok(())

@@ -1,5 +1,7 @@
 //! An HTTP rule with its origin: the input of a plan.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use uuid::Uuid;
 use weft_requests::internal::{self as requests, Entry};
 use weft_schema::internal::http::Direction;
@@ -31,6 +33,9 @@ pub(super) struct Source {
     pub(super) key: Uuid,
     /// The flows that its policy needs because named ports have several numbers.
     pub(super) copied_flows: usize,
+    /// Its port names by their numbers, once [`names_by_number`](super::aliases::names_by_number)
+    /// has found them.
+    pub(super) names: BTreeMap<u16, BTreeSet<String>>,
 }
 
 impl Source {
@@ -67,6 +72,7 @@ impl Source {
                         rule: own,
                         key: Uuid::new_v5(&written.peers, key.as_bytes()),
                         copied_flows,
+                        names: BTreeMap::new(),
                     });
                 }
             }

@@ -214,6 +214,40 @@ fn rules_with_domain_names_add_up_or_are_reported() {
 }
 
 #[test]
+fn rules_for_two_names_of_one_port_are_reported_while_a_pod_has_both() {
+    let with_web = |number: u16| {
+        let ports =
+            format!("{{name: http, containerPort: 8080}}, {{name: web, containerPort: {number}}}");
+        let spec = format!("{{nodeName: n1, containers: [{{name: main, ports: [{ports}]}}]}}");
+        format!("{{kind: Pod, metadata: {{name: both}}, spec: {spec}}}")
+    };
+    let all = "Endpoints: [{}]";
+    for (list, peers, port, is_reported) in [
+        ("ingress", all, "web", true),
+        ("egress", all, "web", true),
+        ("egress", "Entities: [cluster]", "web", true),
+        ("ingress", "Entities: [world]", "web", false),
+        ("ingress", all, "http", false),
+        ("ingress", all, "8080", false),
+    ] {
+        let side = if list == "ingress" { "from" } else { "to" };
+        let [first, second] = [(all, "http"), (peers, port)]
+            .map(|(peers, port)| format!("{{{side}{peers}, {}}}", to(port, "{method: GET}")));
+        let mut index = cluster(&format!("{list}: [{first}, {second}]"));
+        for number in [8081, 8080, 8082] {
+            apply(&mut index, &with_web(number));
+            let found = messages(&index);
+            let other = format!("calls port 8080 \"web\", and cilium:shop/p:{list}[0] calls it");
+            let expected = usize::from(is_reported && number == 8080);
+            assert!(
+                found.len() == expected && found.iter().all(|it| it.contains(&other)),
+                "{second} with {number}: {found:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_faulty_entry_allows_nothing_and_names_its_field() {
     for (entry, field, finding) in [
         ("{path: '/a('}", "path", CiliumFinding::Invalid),
