@@ -187,6 +187,7 @@ priorities! {
         HAIRPIN_ALLOWED     210 "takes an allowed one to the ACLs of the other direction";
         REVERSED_TICKET     205 "takes its ticket from a reversed reply";
         REVERSED            200 "restores the fields of a reversed reply";
+        MIDSTREAM           190 "looks a new TCP segment without SYN up among the second legs";
         FILTER              130 "pauses a DNS query that a rule with names has not allowed yet";
         STORE_DENIED        121 "like BLOCK, and stores the generation; up to 2 more by protocol";
         BLOCK               120 "marks an established connection as denied";
@@ -443,6 +444,8 @@ priorities! {
         REST_OF_PORT         10 "counts all others of a port";
     }
     "first_leg and which_leg" {
+        ORPHAN              140 "resets a second leg whose port has lost its HTTP rules";
+        NO_ORPHAN           130 "returns any other segment from MIDSTREAM to its stage";
         NEW_LEG             120 "selects a replica for a new connection";
         SAME_TICKET         110 "sends a known one to its replica";
         KNOWN_LEG           110 "does the same for a reply or an ICMP error";

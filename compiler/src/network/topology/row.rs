@@ -19,6 +19,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::internal::holder::addresses_in;
+use weft_schema::internal::http::Direction;
 use weft_schema::internal::{PASSTHRU, RowUpdate, SERVICE_NETWORKS, direct, vxlan};
 use weft_schema::{keys, nb};
 
@@ -430,7 +431,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         }
         Value::PortGroupRow(row) => {
             let key = cell::PortGroupsNamed(Arc::from(row.name.as_str()));
-            vec![Emission::member(key, row.uuid)]
+            let proxy = (Direction::ALL.into_iter()).find(|it| it.replicas() == row.name.as_str());
+            let flows = proxy.map(|it| demand_flows(Unit::Proxy(it)));
+            Vec::from_iter([Emission::member(key, row.uuid)].into_iter().chain(flows))
         }
         Value::MeterRow(row) => {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));

@@ -57,6 +57,7 @@ pub(crate) use groups::{is_placed, join_groups, set_member};
 pub(crate) use http::proxied_group;
 pub(crate) use peers::peer_networks;
 pub(crate) use terms::{family, listed_sets};
+pub(crate) use verdict::reject;
 
 /// Requests the ACL flows of every port of a switch. This is needed if an ACL of the switch names
 /// no port, or if unmatched packets are dropped by default.

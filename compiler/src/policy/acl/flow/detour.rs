@@ -24,6 +24,7 @@
 //! | `legs.rs` | the flows that all pods with rules share |
 //! | `replicas.rs` | the flows to and from each replica |
 //! | `pod.rs` | the flows of one pod with rules |
+//! | `orphans.rs` | the flows that end second legs whose rules have gone |
 //!
 //! These flows have no logical form. A trace sees the ACL allow the packet, and follows it to the
 //! server as the second leg would.
@@ -33,6 +34,7 @@
 //! ingress rules, and open connections that the egress rules of a client send to it anyway.
 
 mod legs;
+mod orphans;
 mod pod;
 mod replicas;
 mod wire;
@@ -46,8 +48,13 @@ use crate::policy::acl::model::PortSet;
 
 pub(crate) use pod::compile as compile_pod;
 
-/// Adds the flows that all pods with rules of a direction need, and those of its replicas.
+/// Adds the flows that all pods with rules of a direction need, and those of its replicas. While
+/// the direction has replicas but no rules, only the flows for orphans remain.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, direction: Direction) {
+    orphans::compile(reader, draft, direction);
+    if reader.is_empty(cell::ProxiedSets(direction)) {
+        return;
+    }
     let (mut groups, mut switches) = (Vec::new(), Vec::new());
     for set in reader.members(cell::ProxiedSets(direction)) {
         match set {

@@ -170,7 +170,7 @@ fn allow_untracked(stage: Stage) -> Vec<Action> {
 
 /// Returns the action that sends a TCP reset or an ICMP error, as if the destination had refused
 /// the packet.
-fn reject(stage: Stage) -> Action {
+pub(crate) fn reject(stage: Stage) -> Action {
     let back = match stage.pipeline() {
         // The reply leaves by the port that sent the packet.
         Pipeline::Ingress => vec![
