@@ -451,7 +451,11 @@ priorities! {
         KNOWN_LEG           110 "does the same for a reply or an ICMP error";
         OTHER_TICKET        100 "has a connection reset whose ticket has changed";
     }
+    "to_pod, above ENTRY" {
+        REPLICA_LENGTH      110 "measures the packets of a replica with a larger MTU than tunnels";
+    }
     "too_long" {
+        LONG_PROXIED        130 "reports the MTU to a replica of the proxy";
         LONG_REDIRECTED     120 "reports the MTU for a frame of a physical network on its way to a holder";
         LONG_SWITCHED       110 "does the same on its way to a port";
         LONG_SENT           100 "reports the MTU to a port with a larger one";

@@ -231,7 +231,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: TOO_LONG,
         name: "too_long",
-        job: "called from ls_in_check_port_sec and table sender with a copy of the packet: answers if it is longer than tunnels carry",
+        job: "called from ls_in_check_port_sec, sender and to_pod with a copy of the packet: answers if it is longer than tunnels carry",
     },
     PhysicalTable {
         id: REQUEST,

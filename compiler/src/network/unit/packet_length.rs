@@ -116,16 +116,15 @@ pub(super) fn of_sender(
     mtu: u16,
 ) {
     let stage = Stage::LsInCheckPortSec;
-    let is_seen = Symbol::Reg9.bit(0);
     let again = || stage.enter();
     let look = vec![
-        is_seen.set(1u8),
+        is_measured().set(1u8),
         Action::check_larger(is_larger(), mtu.saturating_add(ETHERNET)),
         again(),
     ];
     // Multicast packets must not cause an error, and ports on this node can still receive them.
     let answerable = inport(Arc::clone(port)) & Predicate::Ip & Symbol::EthMcast.is(0);
-    let unseen = answerable & is_seen.is(0);
+    let unseen = answerable & is_measured().is(0);
     draft.flows(datapath, here)(stage, priority::SENDER_LENGTH, unseen, look);
     let long = inport(Arc::clone(port)) & is_larger().is(1) & Symbol::EthMcast.is(0);
     let families = [Predicate::Ip4, Predicate::Ip6].into_iter().zip(families());
@@ -146,6 +145,11 @@ pub(super) fn of_sender(
             owner: None,
         });
     }
+}
+
+/// The register bit that is set once a sender's packet has been measured.
+pub(crate) fn is_measured() -> Part {
+    Symbol::Reg9.bit(0)
 }
 
 /// The register bit that is set if the packet exceeds the MTU.

@@ -23,6 +23,7 @@
 //! | `wire.rs` | the numbers, MACs and zones of the detour |
 //! | `legs.rs` | the flows that all pods with rules share |
 //! | `replicas.rs` | the flows to and from each replica |
+//! | `length.rs` | the flows that report the MTU of tunnels to a replica |
 //! | `pod.rs` | the flows of one pod with rules |
 //! | `orphans.rs` | the flows that end second legs whose rules have gone |
 //!
@@ -34,6 +35,7 @@
 //! ingress rules, and open connections that the egress rules of a client send to it anyway.
 
 mod legs;
+mod length;
 mod orphans;
 mod pod;
 mod replicas;

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use weft_schema::internal::held::PortGroup;
 use weft_schema::internal::http::Direction;
 
+use super::length;
 use super::wire::{Leg, REPLICA, REPLICAS, TCP, direction_bit, tcp};
 use crate::cells::cell::{self, Reader};
 use crate::edge::holder::flow::Purpose;
@@ -44,6 +45,10 @@ pub(super) fn compile(
         let to_it = (table::TO_PROXY, Match::new().exact(REPLICA, number));
         let purpose = vec![Action::set(Field::Metadata, 0u8), Purpose::ToProxy.set()];
         lead_to(reader, draft, (users, &place.node), to_it, &purpose);
+        if let Some(mtu) = place.enforced_mtu {
+            let here = Scope::At(place.node.clone());
+            length::compile(&mut draft.physical_flows(&here), number, mtu);
+        }
         if attach(reader, draft, (port, &place), number).is_some() && ready.contains(&port) {
             let choose = vec![Action::set(REPLICA, number), resubmit(table::CHOSEN)];
             buckets.push(Bucket {

@@ -158,6 +158,8 @@ pub(super) const REPLICA: Field = Field::Reg(INPORT);
 pub(super) const REPLICAS: u16 = 1 << 14;
 /// The MAC by which a replica knows that it has to reset a first leg.
 pub(super) const RESET: u64 = 0x0e79_0000_0000;
+/// A MAC with which a replica accepts an ICMP error about either leg. Tickets have bit 31.
+pub(super) const ANY_TICKET: u64 = TICKETED | 1 << 31;
 /// The start of a MAC with a ticket.
 const TICKETED: u64 = 0x0e77_0000_0000;
 pub(super) const TCP: u8 = 6;
