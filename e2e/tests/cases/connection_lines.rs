@@ -236,7 +236,7 @@ pub(super) async fn the_connections_of_two_replicas_add_up_also_after_a_handover
 }
 
 /// Returns the nodes for a replica that owns some of them.
-fn owning(owned: &[&str]) -> Result<Nodes> {
+pub(super) fn owning(owned: &[&str]) -> Result<Nodes> {
     let mut nodes = nodes::load(NODES.as_ref())?;
     for (name, node) in &mut nodes {
         if !owned.contains(&name.as_str()) {

@@ -355,10 +355,7 @@ async fn with_pods_in(
     case: impl AsyncFnOnce(&mut Lab, &Arc<Pod>, &Arc<Pod>) -> Result<()>,
 ) -> Result<()> {
     lab::run_with(config, &pods(), async |lab| {
-        // The port exists before its interface, and after it.
-        lab.expect("weft-guard");
-        lab.expect("on nonexistent port 65001");
-        lab.expect("host: encryption: its certificate has no tunnel address");
+        expect_warnings(lab);
         let [a, b] = lab.pods(PODS).await?;
         let outcome = case(lab, &a, &b).await;
         let logs = lab
@@ -369,6 +366,14 @@ async fn with_pods_in(
         outcome.with_context(|| Vec::from_iter(logs.flatten()).join("=== next charon\n"))
     })
     .await
+}
+
+/// Accepts the warnings that nodes cause while they prepare for encryption.
+pub(super) fn expect_warnings(lab: &mut Lab) {
+    // The port exists before its interface, and after it.
+    lab.expect("weft-guard");
+    lab.expect("on nonexistent port 65001");
+    lab.expect("host: encryption: its certificate has no tunnel address");
 }
 
 fn pods() -> String {

@@ -10,25 +10,35 @@ mod peers;
 mod recording;
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use futures::future::{try_join, try_join_all};
 use serde_json::{Value, json};
-use weft_e2e::internal::{DNS_MANIFESTS, Dnsmasq};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use weft_controller::{Config, Controller};
+use weft_e2e::internal::{DNS_MANIFESTS, Dnsmasq, Strongswan};
+use weft_fabric::pod::Pod;
 use weft_fabric::probe::Family;
+use weft_fabric::tap::Direction;
+use weft_schema::internal::http;
 
-use self::peers::{Client, Proxy, RULES, Server, must_get};
+use self::peers::{Client, Idle, Proxy, RULES, Server, must_get};
 pub(super) use self::recording::recorded_requests_become_rules_and_a_preview_replays_them;
+use super::connection_lines::owning;
 use super::domain_names::{must_resolve, record};
 use super::encapsulation::{change_to, uninstall};
+use super::encryption;
 use super::host::{Hosts, outside_of};
 use super::inspect::{answers, answers_to, eventually};
-use super::lab::{self, Lab, address, sh};
+use super::lab::{self, Lab, Watch, address, sh};
 use super::policy_model::text;
 use super::preview::install;
-use super::programs::Setting;
+use super::programs::{Database, Reach, Role, Setting};
 
 pub(super) async fn ingress_rules_filter_the_requests_of_pods_and_outside_clients() -> Result<()> {
     let pods = cluster(&[("in-2", "n2")]);
@@ -85,30 +95,101 @@ pub(super) async fn rules_at_both_ends_apply_without_encapsulation() -> Result<(
 }
 
 async fn rules_at_both_ends_apply(encapsulation: &str) -> Result<()> {
-    let pods = cluster(&[("in-1", "n1"), ("out-2", "n2")]);
     lab::run_as(Setting::WithHosts, 2, "", async |lab| {
         change_to(lab, encapsulation).await?;
         write_rules(lab)?;
-        lab.write("case", Some(&text(&pods)))?;
-        let names = [CLIENT, NEAR, WEB, "weft-system/in-1", "weft-system/out-2"];
-        let [client, near, web, ..] = lab.pods(names).await?;
-        let _servers = [Server::start(web.netns(), PORT)?, Server::start(near.netns(), PORT)?];
-        let egress = json!({"toEndpoints": [{"matchLabels": {"app": "web"}}], "toPorts": to_port(PORT, "/(both|sent)")});
-        let ingress = json!({"toPorts": to_port(PORT, "/(both|received)")});
-        let policies = [policy("client", "egress", &[egress]), policy("web", "ingress", &[ingress])];
-        apply(lab, &pods, policies, 0).await?;
-        let _proxies = (Proxy::start(lab, "in-1", "ingress").await?, Proxy::start(lab, "out-2", "egress").await?);
-        for (family, service) in Family::ALL.into_iter().zip(SERVICE) {
-            for to in [SocketAddr::new(address(&web, family)?, PORT), service.parse()?] {
-                let mut connection = Client::connect(client.netns(), to).await?;
-                for (path, status) in [("/both", 200), ("/sent", 403), ("/received", 403), ("/both", 200)] {
-                    connection.expect(path, status, Some(address(&client, family)?)).await?;
-                }
-            }
-        }
+        lab.write("case", Some(&text(&cluster(&CROSSED))))?;
+        let [client, web] = add_rules_at_both_ends(lab).await?;
+        filter_at_both_ends(lab, &client, &web).await?;
         uninstall(lab).await
     })
     .await
+}
+
+/// The pods are older than the encryption, so their MTU is too large for its tunnels.
+pub(super) async fn rules_at_both_ends_apply_with_encryption() -> Result<()> {
+    lab::run(2, &text(&cluster(&CROSSED)), async |lab| {
+        write_rules(lab)?;
+        lab.expect("node ports are not served without hosts");
+        encryption::expect_warnings(lab);
+        let [client, web] = add_rules_at_both_ends(lab).await?;
+        let _daemons = Strongswan::on_all(&lab.fabric).await?;
+        encryption::switch(lab, true).await?;
+        lab.flows_are_as_computed().await?;
+        let uplinks = Watch::uplinks(lab)?;
+        filter_at_both_ends(lab, &client, &web).await?;
+        let plain = uplinks.after(&[], Direction::Out, encryption::is_plain_tunnel);
+        ensure!(plain.await?.concat().is_empty(), "a plain packet");
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn rules_at_both_ends_apply_with_a_controller_for_each_node() -> Result<()> {
+    let setting = Setting::Apart(Database::Weft, Reach::Sockets);
+    lab::run_as(setting, 2, &text(&cluster(&[])), async |lab| {
+        lab.expect("node ports are not served without hosts");
+        lab.pods([CLIENT, NEAR, WEB]).await?;
+        lab.programs.end(Role::Controller).await?;
+        let (cancel, mut controllers) = (CancellationToken::new(), Vec::new());
+        for node in ["n1", "n2"] {
+            let (sender, nodes) = watch::channel(owning(&[node])?);
+            let (controller, _) = Controller::new(Config::new(nodes), lab.programs.northbound());
+            controllers.push((sender, tokio::spawn(controller.run(cancel.clone()))));
+        }
+        lab.write("case", Some(&text(&cluster(&CROSSED))))?;
+        let [client, web] = add_rules_at_both_ends(lab).await?;
+        copy_rules(lab).await?;
+        filter_at_both_ends(lab, &client, &web).await?;
+        cancel.cancel();
+        for (_sender, task) in controllers {
+            task.await??;
+        }
+        lab.programs.start_one(Role::Controller)
+    })
+    .await
+}
+
+/// Waits for the cluster with the replicas [`CROSSED`]. Returns its client and its server.
+async fn add_rules_at_both_ends(lab: &Lab) -> Result<[Arc<Pod>; 2]> {
+    let names = [CLIENT, NEAR, WEB, "weft-system/in-1", "weft-system/out-2"];
+    let [client, _, web, ..] = lab.pods(names).await?;
+    let egress = json!({"toEndpoints": [{"matchLabels": {"app": "web"}}], "toPorts": to_port(PORT, "/(both|sent)")});
+    let ingress = json!({"toPorts": to_port(PORT, "/(both|received)")});
+    let policies = [
+        policy("client", "egress", &[egress]),
+        policy("web", "ingress", &[ingress]),
+    ];
+    apply(lab, &cluster(&CROSSED), policies, 0).await?;
+    Ok([client, web])
+}
+
+/// Starts the server and the replicas, and checks the rules of [`add_rules_at_both_ends`].
+async fn filter_at_both_ends(lab: &Lab, client: &Pod, web: &Pod) -> Result<()> {
+    let _server = Server::start(web.netns(), PORT)?;
+    let _proxies = (
+        Proxy::start(lab, "in-1", "ingress").await?,
+        Proxy::start(lab, "out-2", "egress").await?,
+    );
+    let statuses = [
+        ("/both", 200),
+        ("/sent", 403),
+        ("/received", 403),
+        ("/both", 200),
+    ];
+    for (family, service) in Family::ALL.into_iter().zip(SERVICE) {
+        let seen = Some(address(client, family)?);
+        for to in [
+            SocketAddr::new(address(web, family)?, PORT),
+            service.parse()?,
+        ] {
+            let mut connection = Client::connect(client.netns(), to).await?;
+            for (path, status) in statuses {
+                connection.expect(path, status, seen).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(super) async fn egress_rules_filter_requests_to_the_outside_and_confine_the_proxy() -> Result<()>
@@ -243,6 +324,55 @@ pub(super) async fn connections_follow_their_rules_and_replicas_also_without_a_c
     .await
 }
 
+pub(super) async fn a_second_leg_does_not_outlive_its_rule_as_a_connection_of_the_server()
+-> Result<()> {
+    let pods = cluster(&[("in-2", "n2"), ("out-2", "n2")]);
+    lab::run(2, &text(&pods), async |lab| {
+        write_rules(lab)?;
+        lab.expect("node ports are not served without hosts");
+        let names = [CLIENT, NEAR, WEB, "weft-system/in-2", "weft-system/out-2"];
+        let [client, near, web, ..] = lab.pods(names).await?;
+        let _proxies = (
+            Proxy::start(lab, "in-2", "ingress").await?,
+            Proxy::start(lab, "out-2", "egress").await?,
+        );
+        let _server = Server::start(web.netns(), PLAIN)?;
+        let to = (address(&web, Family::Ipv4)?, PLAIN).into();
+        let mut untracked = Client::connect(near.netns(), to).await?;
+        let policies = |rules: &[Value]| {
+            [("web", "ingress"), ("near", "egress")].map(|it| policy(it.0, it.1, rules))
+        };
+        let rules = [
+            json!({"toPorts": [{"ports": [{"port": PLAIN.to_string()}]}]}),
+            json!({"toPorts": to_port(HIGH, "/a")}),
+        ];
+        apply(lab, &pods, policies(&rules), 0).await?;
+        // The first policies of both ends still pick up a connection that is no second leg.
+        untracked.expect("/a", 200, None).await?;
+
+        let mut connections = Vec::new();
+        for (direction, from, to) in [("ingress", &client, &web), ("egress", &near, &client)] {
+            for family in Family::ALL {
+                let server = (address(to, family)?, HIGH).into();
+                let idle = Idle::open(from.netns(), to.netns(), server).await?;
+                connections.push((format!("{direction} to {server}"), from, idle));
+            }
+        }
+        apply(lab, &pods, policies(&rules[..1]), 1).await?;
+        let mut arrived = Vec::new();
+        for (name, from, idle) in connections {
+            let (watch, token) = (Watch::pods(&[from])?, lab::token());
+            idle.push_until_reset(&token).await.context(name.clone())?;
+            if watch.count_received(&[], &token).await? != [0] {
+                arrived.push(name);
+            }
+        }
+        ensure!(arrived.is_empty(), "the server's data arrives: {arrived:?}");
+        Ok(())
+    })
+    .await
+}
+
 pub(super) async fn rules_for_a_domain_name_filter_the_requests_to_its_addresses() -> Result<()> {
     let mut pods = cluster(&[("out-2", "n2")]);
     let metadata = json!({"name": "dns", "namespace": "kube-system", "labels": {"app": "dns"}});
@@ -335,6 +465,26 @@ fn write_rules(lab: &mut Lab) -> Result<()> {
     lab.restart_weft()
 }
 
+/// Writes the proxy's rules from the ACLs, because `weft northd` writes no such file.
+async fn copy_rules(lab: &Lab) -> Result<()> {
+    let (mut rules, mut tickets) = (BTreeMap::new(), BTreeMap::new());
+    let listed = lab.nbctl_with(&["--format=json"], "--columns=external_ids list ACL");
+    let listed: Value = serde_json::from_str(&listed.await?)?;
+    for row in listed["data"].as_array().context("no rows")? {
+        let ids: Vec<(String, String)> = serde_json::from_value(row[0][1].clone())?;
+        let ids = BTreeMap::from_iter(ids);
+        let (Some(ticket), Some(own)) = (ids.get(http::TICKET), ids.get(http::RULES)) else {
+            continue;
+        };
+        let [rule]: [Value; 1] = serde_json::from_str(own)?;
+        let name = rule["name"].as_str().context("no name")?.to_owned();
+        tickets.insert(ticket.clone(), [name.clone()]);
+        rules.insert(name, rule["entries"].clone());
+    }
+    let document = json!({"format": 1, "rules": rules, "tickets": tickets});
+    Ok(std::fs::write(RULES, document.to_string())?)
+}
+
 async fn apply<const N: usize>(
     lab: &Lab,
     pods: &[Value],
@@ -405,4 +555,8 @@ const SERVICE: [&str; 2] = ["10.96.0.80:80", "[fd77:6566:7400:3::50]:80"];
 const PORT: u16 = 8080;
 /// A port without them.
 const PLAIN: u16 = 8081;
+/// A port from the range of clients. A pod's zone takes its packets for those of a client.
+const HIGH: u16 = 40_080;
+/// Replicas that are not on the node of their pod with rules.
+const CROSSED: [(&str, &str); 2] = [("in-1", "n1"), ("out-2", "n2")];
 const NODE_PORT: u16 = 30_080;

@@ -151,6 +151,7 @@ impl Programs {
                 NODES,
                 "--nb",
                 &remote,
+                "--cilium-policies=enforce",
             ]),
             (Setting::Apart(..), Role::Controller | Role::Standby) => {
                 weft(&["controller", "--nb", &remote, "--nodes", NODES])

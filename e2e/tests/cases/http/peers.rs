@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use futures::future::try_join;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use socket2::SockRef;
@@ -74,10 +75,7 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn start(netns: &Netns, port: u16) -> Result<Server> {
-        let listener =
-            netns.run(|| std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)))??;
-        listener.set_nonblocking(true)?;
-        let (listener, mut task) = (TcpListener::from_std(listener)?, JoinSet::new());
+        let (listener, mut task) = (listen(netns, port)?, JoinSet::new());
         task.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, from)) = listener.accept().await {
@@ -88,15 +86,60 @@ impl Server {
     }
 }
 
+fn listen(netns: &Netns, port: u16) -> Result<TcpListener> {
+    let listener = netns.run(|| std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)))??;
+    listener.set_nonblocking(true)?;
+    Ok(TcpListener::from_std(listener)?)
+}
+
 async fn serve(mut stream: BufReader<TcpStream>, client: IpAddr) -> Result<()> {
     loop {
-        read_head(&mut stream).await?;
-        let body = format!("{client} {}", "-".repeat(8000));
-        let reply = format!(
-            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.write_all(reply.as_bytes()).await?;
+        reply(&mut stream, client).await?;
+    }
+}
+
+async fn reply(stream: &mut BufReader<TcpStream>, client: IpAddr) -> Result<()> {
+    read_head(stream).await?;
+    let body = format!("{client} {}", "-".repeat(8000));
+    let reply = format!(
+        "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    Ok(stream.write_all(reply.as_bytes()).await?)
+}
+
+/// Both ends of a connection that is idle after one request.
+pub(super) struct Idle {
+    _client: Client,
+    server: BufReader<TcpStream>,
+}
+
+impl Idle {
+    /// Opens a connection to the address `to` in the namespace `server`, and gets `/a`.
+    pub(super) async fn open(from: &Netns, server: &Netns, to: SocketAddr) -> Result<Idle> {
+        let listener = listen(server, to.port())?;
+        let mut client = Client::connect(from, to).await?;
+        let accept = async {
+            let (stream, from) = listener.accept().await?;
+            let mut stream = BufReader::new(stream);
+            reply(&mut stream, from.ip()).await?;
+            Ok(stream)
+        };
+        let ((), server) = try_join(client.expect("/a", 200, None), accept).await?;
+        Ok(Idle {
+            _client: client,
+            server,
+        })
+    }
+
+    /// Lets the server send `data`, and waits until it gets a reset.
+    pub(super) async fn push_until_reset(mut self, data: &[u8]) -> Result<()> {
+        self.server.write_all(data).await?;
+        let read = timeout(scaled(PATIENCE), self.server.read_u8()).await;
+        match read.context("the server's end stays open")? {
+            Err(error) if error.kind() == ErrorKind::ConnectionReset => Ok(()),
+            other => bail!("the server has read {other:?} instead of a reset"),
+        }
     }
 }
 
