@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use serde_json::Value;
 use weft_inspect::internal::{Report, count, list};
 use weft_northd::Diagnostic;
 use weft_northd::index::Config;
@@ -11,8 +12,9 @@ use weft_northd::internal::{CiliumFinding, Trial, read_manifests};
 use weft_operator::internal::in_force;
 use weft_schema::internal::settings::Features;
 
-use super::cluster::{Cluster, text};
+use super::cluster::{Cluster, full_name, items, text};
 use super::values::Values;
+use crate::kubectl::NAMESPACE;
 
 /// A part that fails closed is a problem if weft will enforce the policies.
 pub(super) fn check(cluster: &Cluster, values: &mut Values, report: &mut Report) {
@@ -35,6 +37,9 @@ pub(super) fn check(cluster: &Cluster, values: &mut Values, report: &mut Report)
             &format!("weft only reports {all}, because ciliumPolicies is report."),
             &["weft preview --set ciliumPolicies=enforce shows what their enforcement changes."],
         );
+    }
+    if is_enforced && values.get("config.migrateFrom").is_some() {
+        warn_of_proxies(cluster, report);
     }
     let problems = problems(cluster, features);
     let (ignored, refused): (Vec<_>, Vec<_>) =
@@ -88,6 +93,30 @@ fn follow_settings(cluster: &Cluster, values: &mut Values, report: &mut Report) 
             &["Its policies mean what they mean with Cilium's defaults. Compare them with weft preview."],
         );
     }
+}
+
+/// Reports the policies whose HTTP rules need a further step in a migration.
+fn warn_of_proxies(cluster: &Cluster, report: &mut Report) {
+    let policies = cluster.cilium.iter().filter(|it| has_http_rules(it));
+    // A cluster-wide policy has no namespace.
+    let names = list(policies.map(|it| full_name(it).trim_start_matches('/').to_owned()));
+    if !names.is_empty() {
+        report.warning(
+            &format!("During the migration, the HTTP rules of {names} need a proxy on a node that has moved."),
+            &[
+                "Until one runs there, weft drops the connections of its pods that these rules apply to.",
+                "First move a node without such pods, uncordon it, and restart the proxies (docs/reference/http.md):",
+                &format!("kubectl rollout restart -n {NAMESPACE} deployment weft-proxy-ingress weft-proxy-egress"),
+            ],
+        );
+    }
+}
+
+fn has_http_rules(policy: &Value) -> bool {
+    let specs = items(policy, "/specs").iter().chain(policy.get("spec"));
+    let rules = specs.flat_map(|it| items(it, "/ingress").iter().chain(items(it, "/egress")));
+    let mut ports = rules.flat_map(|it| items(it, "/toPorts"));
+    ports.any(|it| !items(it, "/rules/http").is_empty())
 }
 
 /// Returns the problems that the objects have while they are enforced.

@@ -630,3 +630,47 @@ fn a_wrong_argument_of_set_is_refused() {
         assert!(values::parse(word).is_err(), "{word}");
     }
 }
+
+#[test]
+fn a_migration_with_enforced_http_rules_gets_a_warning_with_the_further_step() {
+    const MIGRATE: &str = "config.migrateFrom=10.244.0.0/16 config.clusterCIDRs=10.128.0.0/14";
+    fn spec(direction: &str, rules: &Value) -> Value {
+        let ports = json!([{"ports": [{"port": "80", "protocol": "TCP"}], "rules": rules}]);
+        json!({"endpointSelector": {}, direction: [{"toPorts": ports}]})
+    }
+    fn plain(cluster: &mut Cluster) {
+        cluster.cilium.push(json!({
+            "apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy",
+            "metadata": {"name": "plain", "namespace": "shop"},
+            "spec": spec("ingress", &json!({"http": []})),
+        }));
+    }
+    fn http(cluster: &mut Cluster) {
+        plain(cluster);
+        let rules = json!({"http": [{"method": "GET"}]});
+        cluster.cilium.push(json!({
+            "apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy",
+            "metadata": {"name": "web", "namespace": "shop"}, "spec": spec("ingress", &rules),
+        }));
+        cluster.cilium.push(json!({
+            "apiVersion": "cilium.io/v2", "kind": "CiliumClusterwideNetworkPolicy",
+            "metadata": {"name": "all"}, "specs": [spec("egress", &rules)],
+        }));
+    }
+    let remedy = "rollout restart -n weft-system deployment weft-proxy-ingress weft-proxy-egress";
+    assert_answers(&[
+        (
+            http,
+            MIGRATE,
+            Exit::Fine,
+            "HTTP rules of shop/web, all need a proxy",
+        ),
+        (http, MIGRATE, Exit::Fine, remedy),
+    ]);
+    let reported = format!("{MIGRATE} config.ciliumPolicies=report");
+    let without: [(Change, &str); 3] = [(http, ""), (http, &reported), (plain, MIGRATE)];
+    for (change, set) in without {
+        let text = answer(change, set).text(Layout::default());
+        assert!(!text.contains("need a proxy"), "{set}:\n{text}");
+    }
+}
