@@ -976,6 +976,10 @@ spec:
             fieldRef:
               fieldPath: metadata.namespace
         image: ghcr.io/weft-net/weft:v0.1.0
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 10
         name: proxy
         readinessProbe:
           periodSeconds: 2
@@ -1031,7 +1035,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: weft-proxy-egress
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 55
       tolerations:
       - key: CriticalAddonsOnly
         operator: Exists
@@ -1110,6 +1114,10 @@ spec:
             fieldRef:
               fieldPath: metadata.namespace
         image: ghcr.io/weft-net/weft:v0.1.0
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 10
         name: proxy
         readinessProbe:
           periodSeconds: 2
@@ -1165,7 +1173,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: weft-proxy-ingress
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 55
       tolerations:
       - key: CriticalAddonsOnly
         operator: Exists

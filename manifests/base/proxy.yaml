@@ -45,8 +45,8 @@ spec:
     spec:
       serviceAccountName: weft-proxy-ingress
       priorityClassName: system-cluster-critical
-      # Open streams get 30 seconds.
-      terminationGracePeriodSeconds: 45
+      # After preStop, open streams get 30 seconds.
+      terminationGracePeriodSeconds: 55
       tolerations:
         - {key: CriticalAddonsOnly, operator: Exists}
         - {key: node.kubernetes.io/not-ready, effect: NoExecute, tolerationSeconds: 60}
@@ -106,6 +106,8 @@ spec:
             tcpSocket: {port: 8099}
             periodSeconds: 2
             timeoutSeconds: 2
+          # Switches send new connections here until a controller has updated them. That takes longer while a controller is replaced.
+          lifecycle: {preStop: {sleep: {seconds: 10}}}
           securityContext:
             # Only root gets an added capability. NET_RAW allows sockets with the addresses of clients and servers.
             runAsUser: 0
@@ -148,8 +150,8 @@ spec:
     spec:
       serviceAccountName: weft-proxy-egress
       priorityClassName: system-cluster-critical
-      # Open streams get 30 seconds.
-      terminationGracePeriodSeconds: 45
+      # After preStop, open streams get 30 seconds.
+      terminationGracePeriodSeconds: 55
       tolerations:
         - {key: CriticalAddonsOnly, operator: Exists}
         - {key: node.kubernetes.io/not-ready, effect: NoExecute, tolerationSeconds: 60}
@@ -209,6 +211,8 @@ spec:
             tcpSocket: {port: 8099}
             periodSeconds: 2
             timeoutSeconds: 2
+          # Switches send new connections here until a controller has updated them. That takes longer while a controller is replaced.
+          lifecycle: {preStop: {sleep: {seconds: 10}}}
           securityContext:
             # Only root gets an added capability. NET_RAW allows sockets with the addresses of clients and servers.
             runAsUser: 0

@@ -957,6 +957,10 @@ spec:
             fieldRef:
               fieldPath: metadata.namespace
         image: {{ .Values.images.weft | quote }}
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 10
         name: proxy
         readinessProbe:
           periodSeconds: 2
@@ -1012,7 +1016,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: weft-proxy-egress
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 55
       tolerations:
       - key: CriticalAddonsOnly
         operator: Exists
@@ -1091,6 +1095,10 @@ spec:
             fieldRef:
               fieldPath: metadata.namespace
         image: {{ .Values.images.weft | quote }}
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 10
         name: proxy
         readinessProbe:
           periodSeconds: 2
@@ -1146,7 +1154,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: weft-proxy-ingress
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 55
       tolerations:
       - key: CriticalAddonsOnly
         operator: Exists
