@@ -56,5 +56,7 @@ pub const IMAGES: [&str; 4] = [
     "weft-setup:local",
     "weft-probe:local",
 ];
+/// The image with real HTTP clients and servers. Only the cases that need it load it.
+pub const CLIENTS_IMAGE: &str = "weft-clients:local";
 /// Debian's packages.
 pub const DEBIAN_MIRROR: &str = "http://deb.debian.org/debian";

@@ -33,7 +33,12 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
         };
         images::build_previous(root, version)?;
     }
-    images::build(root, &cargo::target(root), Profile::Dev)?;
+    let target = cargo::target(root);
+    if matches!(suite, Suite::Usual | Suite::Faults) {
+        images::build_with_clients(root, &target)?;
+    } else {
+        images::build(root, &target, Profile::Dev)?;
+    }
     // With --workspace, cargo uses the libraries that `make test` has built. A single package may
     // select other features.
     let mut test = cargo::command();

@@ -5,6 +5,7 @@
 //! weft-openvswitch  Debian + Open vSwitch, strongSwan     runs on every node
 //! weft-setup        weft-openvswitch + CNI plugins        runs once on a node
 //! weft-probe        scratch + busybox                     pods of `make e2e`
+//! weft-clients      Debian's curl, nginx and Python       its pods for HTTP rules
 //! ```
 //!
 //! Without access to an image registry, mmdebstrap builds the Debian image from its packages.
@@ -67,6 +68,15 @@ pub(crate) fn build_previous(root: &Path, version: &str) -> Result<()> {
             copied.with_context(|| format!("{program}: remove {}", kept.display()))?;
         }
         Ok(())
+    })
+}
+
+/// Like [`build`] for tests, and also builds the image with HTTP clients and servers.
+pub(crate) fn build_with_clients(root: &Path, target: &Path) -> Result<()> {
+    thread::scope(|scope| {
+        let clients = scope.spawn(|| clients(target));
+        let built = build(root, target, Profile::Dev);
+        built.and(clients.join().unwrap_or_else(|panic| resume_unwind(panic)))
     })
 }
 
@@ -163,31 +173,56 @@ fn link_for_tests(mut cargo: Command, root: &Path, target: &Path, folder: &Path)
 /// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has
 /// the packages.
 fn base(folder: &Path) -> Result<String> {
-    // An image from before a change of the packages must not be reused.
-    let packages = BuildHasherDefault::<DefaultHasher>::new().hash_one(PACKAGES);
-    let own = format!("weft-debian:trixie-{packages:x}");
-    let has = |image: &str| succeeds(Command::new("docker").args(["image", "inspect", image]));
+    let own = name_with("weft-debian", PACKAGES);
     let pull = |image: &str| succeeds(Command::new("docker").args(["pull", "--quiet", image]));
-    if !has(&own) && (has(DEBIAN) || pull(DEBIAN)) {
+    if !exists(&own) && (exists(DEBIAN) || pull(DEBIAN)) {
         return Ok(DEBIAN.to_owned());
     }
-    if !has(&own) {
-        let archive = folder.join("debian.tar");
-        let mut debian = Command::new("mmdebstrap");
-        debian.args(["--quiet", "--variant=minbase"]);
-        debian.arg(format!("--include={PACKAGES}"));
-        for unread in ["man", "doc", "locale"] {
-            debian.arg(format!("--dpkgopt=path-exclude=/usr/share/{unread}/*"));
-        }
-        run(debian
-            .arg("trixie")
-            .arg(&archive)
-            .arg(weft_lab::DEBIAN_MIRROR))?;
-        run(Command::new("docker").arg("import").arg(&archive).arg(&own))?;
-        // Every build of an image would send it to the container engine.
-        fs::remove_file(archive)?;
-    }
+    bootstrap(folder, &own, "minbase", PACKAGES)?;
     Ok(own)
+}
+
+/// Builds the image with HTTP clients and servers. Its packages are only unpacked, which is quicker
+/// and needs no shell or package manager in it.
+fn clients(folder: &Path) -> Result<()> {
+    let own = name_with("weft-clients", CLIENT_PACKAGES);
+    bootstrap(folder, &own, "extract", CLIENT_PACKAGES)?;
+    run(Command::new("docker").args(["tag", &own, weft_lab::CLIENTS_IMAGE]))
+}
+
+/// Returns a name that changes with the packages, so that an outdated image is not reused.
+fn name_with(repository: &str, packages: &str) -> String {
+    let packages = BuildHasherDefault::<DefaultHasher>::new().hash_one(packages);
+    format!("{repository}:trixie-{packages:x}")
+}
+
+fn exists(image: &str) -> bool {
+    succeeds(Command::new("docker").args(["image", "inspect", image]))
+}
+
+/// Builds an image from Debian's packages in `folder`, unless it exists. `variant` is mmdebstrap's.
+fn bootstrap(folder: &Path, image: &str, variant: &str, packages: &str) -> Result<()> {
+    if exists(image) {
+        return Ok(());
+    }
+    fs::create_dir_all(folder)?;
+    let archive = folder.join("debian.tar");
+    let mut debian = Command::new("mmdebstrap");
+    debian.args(["--quiet", &format!("--variant={variant}")]);
+    debian.arg(format!("--include={packages}"));
+    for unread in ["man", "doc", "locale"] {
+        debian.arg(format!("--dpkgopt=path-exclude=/usr/share/{unread}/*"));
+    }
+    run(debian
+        .arg("trixie")
+        .arg(&archive)
+        .arg(weft_lab::DEBIAN_MIRROR))?;
+    run(Command::new("docker")
+        .arg("import")
+        .arg(&archive)
+        .arg(image))?;
+    // Every build of an image would send it to the container engine.
+    Ok(fs::remove_file(archive)?)
 }
 
 /// The folder and the name of each program.
@@ -200,3 +235,5 @@ const DEBIAN: &str = "debian:trixie-slim";
 /// The packages that weft-openvswitch.Dockerfile would install.
 const PACKAGES: &str = "openvswitch-switch,nftables,iproute2,ethtool,kmod,\
     strongswan-charon,strongswan-swanctl,libstrongswan-standard-plugins,libcharon-extra-plugins";
+/// The packages of `weft-clients`. base-files has the links `/lib` and `/lib64`.
+const CLIENT_PACKAGES: &str = "base-files,curl,nginx,python3-grpcio,python3-websockets";

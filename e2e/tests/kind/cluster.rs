@@ -174,6 +174,11 @@ nsenter --net=$found {command}"
         self.name() == KIND
     }
 
+    /// Copies an image of the container engine to all nodes, which must be kind's.
+    pub(crate) fn load_into_kind(&self, image: &str) -> Result<()> {
+        Kind::named(self.name(), &folder()).load(&[image])
+    }
+
     /// Returns the manifests that install a version on this cluster.
     pub(crate) fn installation(&self, version: Version) -> Result<String> {
         if !self.is_kind() {

@@ -28,7 +28,9 @@ pub(crate) fn write(cluster: &Cluster, folder: &Path) {
     keep("objects.txt", &objects);
     keep("events.txt", &events);
     keep("controller.log", &controller);
-    keep("proxy.log", &kubectl(&format!("{logs}proxy-ingress")));
+    for proxy in ["proxy-ingress", "proxy-egress"] {
+        keep(&format!("{proxy}.log"), &kubectl(&format!("{logs}{proxy}")));
+    }
     keep("controller-before.log", &before);
     keep("setup.log", &setup);
     keep(

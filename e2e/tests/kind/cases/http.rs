@@ -1,80 +1,125 @@
-//! An HTTP rule in a real cluster, from the start of its proxy to the end.
+//! HTTP rules in a real cluster, with curl, a gRPC client and a WebSocket client.
+//!
+//! The rules of both directions allow the same requests, and one more path each: `/ingress` or
+//! `/egress`. So the statuses of these two paths show which rules are in force.
+
+mod pods;
 
 use anyhow::{Result, ensure};
 
-use super::shop;
+use self::pods::Pods;
+use super::outages::{start_controllers, stop_controllers};
+use super::shop::every_replica_reports_which_changes_all_nodes_have;
 use crate::cluster::{Cluster, eventually};
 
-pub(crate) fn an_http_rule_starts_the_proxy_and_limits_requests(cluster: &Cluster) -> Result<()> {
-    let (client, server) = shop::ends(cluster)?;
-    // The Service web also has the client, and no rule applies to a pod that reaches itself.
-    let pod = &server.pod;
-    cluster.kubectl(&format!("label pod -n shop {pod} http=yes"))?;
-    cluster.apply(SERVICE)?;
-    let service = cluster.kubectl("get service -n shop http -o jsonpath={.spec.clusterIP}")?;
-    let has_replicas = |expected: &str| {
-        eventually(|| {
-            let replicas = cluster.kubectl(REPLICAS)?;
-            ensure!(replicas.trim() == expected, "replicas: {replicas}");
-            Ok(())
-        })
-    };
-    let targets = [
-        format!("{}:80", service.trim()),
-        format!("{}:8080", server.pod_address),
-        format!("[{}]:8080", server.pod_address6),
-    ];
-    // Prints the status of a request to each target. The servers have only /cgi-bin/name.
-    let statuses = |path: &str| {
-        let each = targets.iter().map(|target| {
-            format!("timeout 3 wget -S -O /dev/null 'http://{target}{path}' 2>&1 | sed -n 's|^ *HTTP/1.. \\([0-9]*\\).*|\\1|p'\n")
-        });
-        cluster.in_pod("shop", &client.pod, &each.collect::<String>())
-    };
-    let answers = |expected: [(&str, &str); 2]| {
-        eventually(|| {
-            for (path, status) in expected {
-                let found = statuses(path)?;
-                let is_expected = found.split_whitespace().eq([status; 3]);
-                ensure!(is_expected, "{path} at {targets:?}: {found}");
-            }
-            Ok(())
-        })
-    };
-    let allow = |path: &str| eventually(|| cluster.apply(&POLICY.replace("PATH", path)));
+pub(crate) fn http_rules_start_the_proxies_and_limit_real_clients(cluster: &Cluster) -> Result<()> {
     let kinds = cluster.manifests("cilium-kinds.yaml");
     cluster.kubectl(&format!("apply -f {kinds}"))?;
-    has_replicas("0 0")?;
+    let pods = Pods::start(cluster)?;
+    has_replicas(cluster, "0 0")?;
 
-    allow("/cgi-bin/n.*")?;
-    has_replicas("2 0")?;
-    cluster.wait("rollout status -n weft-system deployment/weft-proxy-ingress")?;
-    answers([("/cgi-bin/name", "200"), ("/other", "403")])?;
-    allow("/other")?;
-    answers([("/cgi-bin/name", "403"), ("/other", "404")])?;
+    allow(cluster, INGRESS, "/ingress")?;
+    has_replicas(cluster, "2 0")?;
+    pods.wait_for([("/ingress", "200"), ("/egress", "403")])?;
+    pods.tour()?;
+    pods.under_load(|| replace_proxies(cluster))?;
 
-    cluster.kubectl("delete ciliumnetworkpolicy -n shop web")?;
-    has_replicas("0 0")?;
-    answers([("/cgi-bin/name", "200"), ("/other", "404")])?;
-    cluster.kubectl("delete service -n shop http")?;
-    cluster.kubectl(&format!("label pod -n shop {pod} http-"))?;
-    cluster.wait(&format!("delete -f {kinds}"))
+    allow(cluster, EGRESS, "/egress")?;
+    has_replicas(cluster, "2 2")?;
+    pods.wait_for([("/ingress", "403"), ("/egress", "403")])?;
+    pods.tour()?;
+
+    cluster.kubectl("delete ciliumnetworkpolicy -n shop ingress")?;
+    has_replicas(cluster, "0 2")?;
+    pods.wait_for([("/ingress", "403"), ("/egress", "200")])?;
+    pods.tour()?;
+    allow(cluster, EGRESS, "/other")?;
+    pods.wait_for([("/other", "200"), ("/egress", "403")])?;
+
+    // Deleting a definition deletes its objects.
+    cluster.wait(&format!("delete -f {kinds}"))?;
+    has_replicas(cluster, "0 0")?;
+    pods.wait_for([("/ingress", "200"), ("/egress", "200")])?;
+    pods.delete()
 }
 
-const REPLICAS: &str = "get -n weft-system deployments weft-proxy-ingress weft-proxy-egress -o jsonpath={.items[*].spec.replicas}";
-const SERVICE: &str = "
-apiVersion: v1
-kind: Service
-metadata: {name: http, namespace: shop}
-spec: {selector: {http: 'yes'}, ports: [{port: 80, targetPort: 8080}]}
-";
-const POLICY: &str = "
+pub(crate) fn http_rules_hold_and_no_request_fails_without_a_controller(
+    cluster: &Cluster,
+) -> Result<()> {
+    with_both_rules_under_load(cluster, |pods| {
+        stop_controllers(cluster)?;
+        pods.tour()?;
+        start_controllers(cluster)
+    })
+}
+
+/// Runs an action while requests pass both proxies, and fails if a request does.
+fn with_both_rules_under_load(
+    cluster: &Cluster,
+    action: impl FnOnce(&Pods<'_>) -> Result<()>,
+) -> Result<()> {
+    let kinds = cluster.manifests("cilium-kinds.yaml");
+    cluster.kubectl(&format!("apply -f {kinds}"))?;
+    let pods = Pods::start(cluster)?;
+    allow(cluster, INGRESS, "/ingress")?;
+    allow(cluster, EGRESS, "/egress")?;
+    has_replicas(cluster, "2 2")?;
+    pods.wait_for([("/ingress", "403"), ("/egress", "403")])?;
+    pods.under_load(|| action(&pods))?;
+    cluster.wait(&format!("delete -f {kinds}"))?;
+    has_replicas(cluster, "0 0")?;
+    pods.delete()
+}
+
+/// Applies the policy of a direction, with this additional path.
+fn allow(cluster: &Cluster, policy: &str, path: &str) -> Result<()> {
+    let policy = policy.replace("PORTS", &PORTS.replace("PATH", path));
+    // The API server needs a moment for a new kind.
+    eventually(|| cluster.apply(&policy))
+}
+
+/// Waits until the proxies for ingress and egress have these numbers of replicas, and all nodes
+/// use them.
+fn has_replicas(cluster: &Cluster, expected: &str) -> Result<()> {
+    eventually(|| {
+        let get = format!("get {PROXIES} -o jsonpath={{.items[*].spec.replicas}}");
+        let replicas = cluster.kubectl(&get)?;
+        ensure!(replicas.trim() == expected, "replicas: {replicas}");
+        Ok(())
+    })?;
+    cluster.wait(&format!("rollout status {PROXIES}"))?;
+    every_replica_reports_which_changes_all_nodes_have(cluster)
+}
+
+/// Restarts the proxies that run, and waits until their old replicas have ended.
+fn replace_proxies(cluster: &Cluster) -> Result<()> {
+    let pods = cluster.kubectl("get pods -n weft-system -o name")?;
+    let old = Vec::from_iter(pods.lines().filter(|it| it.starts_with("pod/weft-proxy-")));
+    ensure!(old.len() >= 2, "{pods}");
+    cluster.kubectl(&format!("rollout restart {PROXIES}"))?;
+    cluster.wait(&format!("rollout status {PROXIES}"))?;
+    let old = old.join(" ");
+    cluster.wait(&format!("wait -n weft-system --for=delete {old}"))
+}
+
+const PROXIES: &str = "-n weft-system deployments weft-proxy-ingress weft-proxy-egress";
+const INGRESS: &str = "
 apiVersion: cilium.io/v2
 kind: CiliumNetworkPolicy
-metadata: {name: web, namespace: shop}
+metadata: {name: ingress, namespace: shop}
 spec:
-  endpointSelector: {matchLabels: {app: web}}
-  ingress:
-    - fromEndpoints: [{}]
-      toPorts: [{ports: [{port: '8080', protocol: TCP}], rules: {http: [{method: GET, path: 'PATH'}]}}]
+  endpointSelector: {matchLabels: {http: server}}
+  ingress: [{fromEndpoints: [{matchLabels: {http: client}}], toPorts: PORTS}]
 ";
+const EGRESS: &str = "
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {name: egress, namespace: shop}
+spec:
+  endpointSelector: {matchLabels: {http: client}}
+  egress: [{toEndpoints: [{matchLabels: {http: server}}], toPorts: PORTS}]
+";
+const PORTS: &str = "[
+    {ports: [{port: '8080', protocol: TCP}], rules: {http: [{method: GET, path: '/allow.*'}, {path: PATH}]}},
+    {ports: [{port: '8081', protocol: TCP}], rules: {http: [{method: POST, path: /shop.Till/Allowed}]}},
+    {ports: [{port: '8082', protocol: TCP}], rules: {http: [{method: GET, path: /allowed}]}}]";

@@ -15,25 +15,16 @@ use crate::program::tell;
 
 pub(crate) fn without_a_controller_packets_flow_and_new_pods_wait(cluster: &Cluster) -> Result<()> {
     let (first, last) = shop::ends(cluster)?;
-    let end = || {
-        cluster.kubectl("scale -n weft-system deployment/weft --replicas=0")?;
-        cluster
-            .wait("wait -n weft-system --for=delete pod -l app.kubernetes.io/component=controller")
-    };
-    let begin = || {
-        cluster.kubectl("scale -n weft-system deployment/weft --replicas=2")?;
-        replicas_have_all_nodes(cluster)
-    };
     has_no_gap(cluster, first, &last.pod_address, || {
-        end()?;
+        stop_controllers(cluster)?;
         #[expect(
             clippy::disallowed_methods,
             reason = "the case is that packets flow for this long without a controller"
         )]
         std::thread::sleep(Duration::from_secs(60));
-        begin()
+        start_controllers(cluster)
     })?;
-    end()?;
+    stop_controllers(cluster)?;
     late_pod(cluster, &last.node)?;
     // The CNI plugin fails after waiting for a controller.
     eventually(|| {
@@ -44,8 +35,20 @@ pub(crate) fn without_a_controller_packets_flow_and_new_pods_wait(cluster: &Clus
         );
         Ok(())
     })?;
-    begin()?;
+    start_controllers(cluster)?;
     late_pod_answers(cluster, first)
+}
+
+/// Stops all replicas, and waits until they have ended.
+pub(crate) fn stop_controllers(cluster: &Cluster) -> Result<()> {
+    cluster.kubectl("scale -n weft-system deployment/weft --replicas=0")?;
+    cluster.wait("wait -n weft-system --for=delete pod -l app.kubernetes.io/component=controller")
+}
+
+/// Reverts [`stop_controllers`], and waits until all nodes are up to date.
+pub(crate) fn start_controllers(cluster: &Cluster) -> Result<()> {
+    cluster.kubectl("scale -n weft-system deployment/weft --replicas=2")?;
+    replicas_have_all_nodes(cluster)
 }
 
 pub(crate) fn a_suspended_replica_is_replaced_and_changes_nothing_when_resumed(
