@@ -164,6 +164,7 @@ const FAULTS: &[Case] = cases![
     upgrade::releasing_all_nodes_loses_no_packet,
     outages::without_a_controller_packets_flow_and_new_pods_wait,
     http::http_rules_hold_and_no_request_fails_without_a_controller,
+    http::with_http_rules_at_both_ends_a_rollout_fails_no_request,
     outages::a_suspended_replica_is_replaced_and_changes_nothing_when_resumed,
     outages::a_restart_of_the_api_server_loses_no_packet,
     outages::replacing_certificate_authorities_loses_no_packet,

@@ -53,6 +53,12 @@ pub(crate) fn http_rules_hold_and_no_request_fails_without_a_controller(
     })
 }
 
+pub(crate) fn with_http_rules_at_both_ends_a_rollout_fails_no_request(
+    cluster: &Cluster,
+) -> Result<()> {
+    with_both_rules_under_load(cluster, |_| replace_proxies(cluster))
+}
+
 /// Runs an action while requests pass both proxies, and fails if a request does.
 fn with_both_rules_under_load(
     cluster: &Cluster,
