@@ -2,8 +2,11 @@
 
 use std::net::IpAddr;
 
+use weft_compiler::internal::{Event, apply_updates, interpret};
+use weft_compiler::{Compiler, Options};
+use weft_expr::{Mac, Packet, Symbol};
 use weft_inspect::internal::connections::Transport;
-use weft_inspect::internal::{Opening, trace_all};
+use weft_inspect::internal::{Fate, Opening, trace_all, with_nodes};
 use weft_northd::internal::{CiliumFinding, Row, Trial};
 use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::internal::held::Acl;
@@ -14,18 +17,25 @@ use super::assertions::checked;
 use super::*;
 
 /// The verdicts that weft gives instead, by a part of their case's title. docs/reference/cilium.md
-/// has the reasons.
-const DIFFERENCES: [(&str, &str); 7] = [
-    ("Two kinds of peers", "deny-egress deny-egress"),
+/// and docs/reference/http.md have the reasons.
+const DIFFERENCES: [(&str, &str); 10] = [
+    ("Two kinds of peers", "deny-egress, deny-egress"),
     ("A denial applies to the own host", "allow"),
     (
         "before a NetworkPolicy isolates",
-        "deny-ingress deny-ingress",
+        "deny-ingress, deny-ingress",
     ),
     ("An error in one of specs", "deny-ingress"),
-    ("A denial ignores toServices", "allow allow allow"),
+    ("A denial ignores toServices", "allow, allow, allow"),
     ("ICMP beside ports", "deny-ingress"),
     ("HTTP needs the protocol TCP", "deny-ingress"),
+    // A plain rule lifts the filter. Cilium keeps its proxy, which then allows every request.
+    ("HTTP, beside the same port without it", "allow"),
+    ("HTTP, beside a NetworkPolicy", "allow, allow"),
+    (
+        "HTTP for all peers, and the own host",
+        "allow, allow proxy-ingress",
+    ),
 ];
 
 #[test]
@@ -46,21 +56,18 @@ fn traces_and_statements_have_the_verdicts_of_ciliums_engine() {
         let own = DIFFERENCES
             .iter()
             .find(|it| format!("==={title}\n").contains(it.0));
-        let mut own = own.map(|it| it.1.split(' '));
+        let mut own = own.map(|it| it.1.split(", "));
         let (mut openings, mut verdicts, mut statements) = (Vec::new(), Vec::new(), Vec::new());
         for line in rest.lines().filter(|it| it.starts_with('?')) {
-            let [_, from, to, port, theirs, ..] = Vec::from_iter(line.split(' '))[..] else {
+            let [_, from, to, port, theirs] = Vec::from_iter(line.splitn(5, ' '))[..] else {
                 panic!("{line}");
             };
             let expected = own.as_mut().map_or(theirs, |it| it.next().unwrap());
-            count += 1;
-            // Traces send no other ICMP than echo requests. A test of northd has these types.
-            if !["icmp:0", "icmp:13"].contains(&port) {
-                openings.push(opening(&rows, [from, to], port));
-                verdicts.push(expected);
-                statements.extend(statement([from, to], port, expected == "allow"));
-            }
+            openings.push(opening(&rows, [from, to], port));
+            verdicts.push(expected);
+            statements.extend(statement([from, to], port, expected.starts_with("allow")));
         }
+        count += verdicts.len();
         assert_eq!(traced(&rows, &openings), verdicts, "{title}");
         if !statements.is_empty() {
             let (exit, last) = checked(&cluster, Change::default(), &statements.join("\n"));
@@ -110,17 +117,23 @@ fn acls(rows: &[Row]) -> impl Iterator<Item = &Acl> {
     })
 }
 
+/// Returns the MAC of a port, and then its IP addresses.
+fn addresses<'a>(rows: &'a [Row], port: &str) -> Vec<&'a str> {
+    let own = rows.iter().filter_map(|row| match row {
+        Row::LogicalSwitchPort(it) if it.name.as_str() == port => Some(it.addresses.iter()),
+        _ => None,
+    });
+    own.flatten().flat_map(|it| it.split(' ')).collect()
+}
+
 /// Returns the packet of a line of the file.
 fn opening(rows: &[Row], [from, to]: [&str; 2], port: &str) -> Opening {
     let pod = |end: &str| end.split_once('/').map(|it| keys::pod_port(it.0, it.1));
     let (protocol, number) = port.split_once(':').unwrap();
-    let of_pod = rows.iter().find_map(|row| match row {
-        Row::LogicalSwitchPort(it) if Some(it.name.as_str()) == pod(to).as_deref() => {
-            let words = it.addresses.iter().flat_map(|it| it.split(' '));
-            let mut addresses = words.filter_map(|it| it.parse::<IpAddr>().ok());
-            addresses.find(|it| it.is_ipv6() == (protocol == "icmpv6"))
-        }
-        _ => None,
+    let of_pod = pod(to).and_then(|name| {
+        let words = addresses(rows, &name).into_iter();
+        let mut addresses = words.filter_map(|it| it.parse::<IpAddr>().ok());
+        addresses.find(|it| it.is_ipv6() == (protocol == "icmpv6"))
     });
     let (name, address) = to
         .split_once('@')
@@ -144,21 +157,68 @@ fn opening(rows: &[Row], [from, to]: [&str; 2], port: &str) -> Opening {
 }
 
 /// Returns the verdicts of traces, in the words of the file.
-fn traced(rows: &[Row], openings: &[Opening]) -> Vec<&'static str> {
+fn traced(rows: &[Row], openings: &[Opening]) -> Vec<String> {
     let updates = rows.iter().map(|it| it.clone().into_update(true));
-    let verdicts = trace_all(updates.collect(), openings)
-        .into_iter()
-        .map(|fate| {
-            let mut met = acls(rows).filter(|it| fate.acls.contains(&it.uuid));
-            let denial = met.find(|it| it.action == "drop" && http::ticket_of(it).is_none());
-            match (fate.is_delivered, denial) {
-                (true, None) => "allow",
-                (false, Some(acl)) if acl.direction == "from-lport" => "deny-egress",
-                (false, Some(_)) => "deny-ingress",
-                _ => "lost",
-            }
-        });
+    let fates = trace_all(updates.collect(), openings).into_iter();
+    let verdicts = fates.zip(openings).map(|(fate, opening)| {
+        let is_echo = [8, 128].contains(&opening.port);
+        let fate = match opening.protocol == Transport::Icmp && !is_echo {
+            true => fate_of_icmp_type(rows, opening),
+            false => fate,
+        };
+        let met = acls(rows).filter(|it| fate.acls.contains(&it.uuid));
+        let (proxied, plain): (Vec<_>, Vec<_>) = met.partition(|it| http::ticket_of(it).is_some());
+        let direction = |acl: &Acl| match acl.direction == "from-lport" {
+            true => "egress",
+            false => "ingress",
+        };
+        match (
+            fate.is_delivered,
+            plain.iter().find(|it| it.action == "drop"),
+        ) {
+            (true, None) => proxied.iter().fold("allow".to_owned(), |text, acl| {
+                format!("{text} proxy-{}", direction(acl))
+            }),
+            (false, Some(acl)) => format!("deny-{}", direction(acl)),
+            _ => "lost".to_owned(),
+        }
+    });
     verdicts.collect()
+}
+
+/// Traces ICMP for IPv4 between two pods of one switch, with the opening's port as its type.
+/// [`trace_all`] sends only echo requests.
+fn fate_of_icmp_type(rows: &[Row], opening: &Opening) -> Fate {
+    let [from, to] = [&opening.from, opening.to.as_ref().unwrap()];
+    let mut packet = Packet::new();
+    for (name, mac, ip) in [
+        (from, Symbol::EthSrc, Symbol::Ip4Src),
+        (to, Symbol::EthDst, Symbol::Ip4Dst),
+    ] {
+        let words = addresses(rows, name);
+        packet.set(mac, words[0].parse::<Mac>().unwrap());
+        packet.set(ip, words[1].parse::<IpAddr>().unwrap());
+    }
+    packet.set(Symbol::EthType, 0x0800u16);
+    packet.set(Symbol::IpTtl, 64u8);
+    packet.set(Symbol::IpProto, 1u8);
+    packet.set(Symbol::Icmp4Type, opening.port);
+    let updates = rows.iter().map(|it| it.clone().into_update(true));
+    let mut compiler = Compiler::new(Options::default());
+    apply_updates(&mut compiler, with_nodes(updates.collect(), None));
+    compiler.compile();
+    let view = compiler.view();
+    let (switch, _) = view.find_port(from).unwrap();
+    let outcome = interpret(&view, &"n1".into(), switch, from, &packet);
+    let acls = outcome.trace.iter().filter_map(|event| match event {
+        Event::Matched { flow, rule, .. } if rule.is_some() => Some(flow.owner?.uuid),
+        _ => None,
+    });
+    Fate {
+        is_delivered: outcome.deliveries.iter().any(|it| *it.port == **to),
+        acls: acls.collect(),
+        ..Fate::default()
+    }
 }
 
 /// Returns a verdict as a statement. `None` if statements cannot distinguish it: they cover both
