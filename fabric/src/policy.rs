@@ -5,7 +5,7 @@
 //!   a packet passes if it may leave its sender and may reach its receiver
 //!     ├─ administrators' policies, by priority: the first rule that matches decides, or passes on
 //!     ├─ the rules of Cilium's policies that deny, and then those that allow
-//!     ├─ NetworkPolicies that select the pod: one rule has to match
+//!     ├─ NetworkPolicies that select the pod: one rule has to match, or else an HTTP rule
 //!     ├─ baseline policies, like the first ones
 //!     └─ the packet passes, unless one of Cilium's policies isolates the pod
 //! ```
@@ -13,11 +13,14 @@
 //! Must not: share code with weft, so that it shares no error with it.
 
 mod cilium;
+mod http;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
 use serde_json::{Value, json};
 
+#[doc(hidden)]
+pub use self::http::{Request, Verdict};
 use crate::{probe::Probe, responder::Transport};
 
 /// Labels of an object.
@@ -47,10 +50,10 @@ pub fn passes(
     probe: Probe,
     is_ipv4: bool,
 ) -> bool {
-    verdicts(policies, from, to, probe, is_ipv4) == [true; 2]
+    !verdicts(policies, from, to, probe, is_ipv4).contains(&Verdict::Denied)
 }
 
-/// Returns whether a packet may leave its sender, and whether it may reach its receiver.
+/// Returns the verdicts of the sender's egress policies, and of the receiver's ingress policies.
 #[doc(hidden)]
 #[must_use]
 pub fn verdicts(
@@ -59,7 +62,7 @@ pub fn verdicts(
     to: &Subject,
     probe: Probe,
     is_ipv4: bool,
-) -> [bool; 2] {
+) -> [Verdict; 2] {
     let packet = |subject, peer| Packet {
         subject,
         peer,
@@ -68,8 +71,8 @@ pub fn verdicts(
         is_ipv4,
     };
     [
-        packet(from, to).passes(policies, "egress"),
-        packet(to, from).passes(policies, "ingress"),
+        packet(from, to).verdict(policies, "egress"),
+        packet(to, from).verdict(policies, "ingress"),
     ]
 }
 
@@ -100,19 +103,22 @@ struct Packet<'a> {
 }
 
 impl Packet<'_> {
-    fn passes(&self, policies: &[Value], direction: &str) -> bool {
-        let admin = self.first_rule(policies, "Admin", direction);
-        let decided = admin.filter(|action| action != "Pass");
-        decided
-            .map(|action| action != "Deny")
-            .or_else(|| cilium::by_rules(self, policies, direction))
-            .or_else(|| self.by_namespace(policies, direction))
-            .or_else(|| {
-                let baseline = self.first_rule(policies, "Baseline", direction);
-                let decided = baseline.filter(|action| action != "Pass");
-                decided.map(|action| action != "Deny")
-            })
-            .unwrap_or_else(|| !cilium::isolates(self, policies, direction))
+    fn verdict(&self, policies: &[Value], direction: &str) -> Verdict {
+        let by_tier = |tier| {
+            let action = self.first_rule(policies, tier, direction)?;
+            (action != "Pass").then(|| Verdict::plain(action != "Deny"))
+        };
+        let by_users = || {
+            let by_cilium = cilium::by_rules(self, policies, direction);
+            match (by_cilium, self.by_namespace(policies, direction)) {
+                (Some(verdict), Some(true)) => Some(verdict.lifted()),
+                (verdict, is_allowed) => verdict.or(is_allowed.map(Verdict::plain)),
+            }
+        };
+        by_tier("Admin")
+            .or_else(by_users)
+            .or_else(|| by_tier("Baseline"))
+            .unwrap_or_else(|| Verdict::plain(!cilium::isolates(self, policies, direction)))
     }
 
     /// The action of the first rule of a tier that matches.

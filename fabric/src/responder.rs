@@ -3,7 +3,7 @@
 //!
 //! The answer is `namespace/name TOKEN`. TOKEN is the text that the probe sent, so stale answers
 //! are recognised. Sockets belong to the network namespace in which they were created, so any
-//! thread can use them.
+//! thread can use them. An HTTP/1.1 request gets status 200, and the client's address as TOKEN.
 //!
 //! ```text
 //! Responder ─owns─▶ a task per socket ─TCP─▶ a task per connection, which ends after one answer or a timeout
@@ -145,9 +145,15 @@ async fn answer_connection(mut stream: TcpStream, name: &str) -> io::Result<()> 
     let mut token = [0; TOKEN_MAX];
     let length = stream.read(&mut token).await?;
     let token = String::from_utf8_lossy(&token[..length]).into_owned();
-    stream
-        .write_all(answer(name, token.trim_end()).as_bytes())
-        .await?;
+    let text = match token.contains(" HTTP/1.1\r\n") {
+        true => {
+            let body = answer(name, &stream.peer_addr()?.ip().to_canonical().to_string());
+            let head = "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length";
+            format!("{head}: {}\r\n\r\n{body}", body.len())
+        }
+        false => answer(name, token.trim_end()),
+    };
+    stream.write_all(text.as_bytes()).await?;
     stream.shutdown().await
 }
 

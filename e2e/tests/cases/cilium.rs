@@ -1,6 +1,6 @@
 //! Cilium's policies, with real packets of pods, hosts and an outside machine.
 //!
-//! `policy_model` and `robustness` compare random policies of these kinds.
+//! `policy_model`, `random_requests` and `robustness` compare random policies of these kinds.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -73,9 +73,11 @@ mod problems;
 mod programs;
 mod providers;
 mod random_policies;
+mod random_requests;
 mod reach;
 mod record;
 mod refusal;
+mod requests;
 mod restart;
 mod robustness;
 mod rules;
@@ -307,6 +309,8 @@ cases! {
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts.heavy("random").more_seconds(180),
     policy_model::random_policies_have_the_same_effect_without_identities.heavy("random"),
     policy_model::random_policies_of_all_kinds_combine_as_the_model_predicts.heavy("random").more_seconds(240),
+    random_requests::random_http_rules_filter_requests_as_the_model_predicts.more_seconds(60),
+    random_requests::many_random_http_rules_filter_requests_as_the_model_predicts.heavy("random").more_seconds(300),
     http::ingress_rules_filter_the_requests_of_pods_and_outside_clients.datapath(),
     http::egress_rules_filter_requests_to_the_outside_and_confine_the_proxy.datapath(),
     http::rules_for_a_domain_name_filter_the_requests_to_its_addresses.datapath(),

@@ -16,6 +16,7 @@ const TCP: u8 = 6;
 const ICMP: u8 = 1;
 const ICMPV6: u8 = 58;
 const SYN: u8 = 2;
+const PSH: u8 = 8;
 
 pub(super) fn ethernet(source: Mac, destination: Mac, kind: u16, payload: &[u8]) -> Vec<u8> {
     [&destination.0[..], &source.0, &kind.to_be_bytes(), payload].concat()
@@ -143,9 +144,9 @@ pub(super) fn tcp(
     ip(source, destination, 64, TCP, &segment)
 }
 
-/// Returns the source, the destination and the data of a datagram, a SYN, a SYN-ACK, or an echo
-/// request or reply. The identifier of an echo is the port of its client, and its server has port
-/// 0.
+/// Returns the source, the destination and the data of a datagram, a TCP segment with SYN or PSH,
+/// or an echo request or reply. The identifier of an echo is the port of its client, and its server
+/// has port 0.
 pub(super) fn parse_opening(frame: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u8])> {
     let (addresses, protocol, rest): ([IpAddr; 2], _, _) = match payload_of(frame, IPV4) {
         Some(packet) => {
@@ -161,7 +162,7 @@ pub(super) fn parse_opening(frame: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u
     let word = |at: usize| Some(u16::from_be_bytes(*rest.get(at..)?.first_chunk()?));
     let (from, to, header) = match (protocol, rest.first()?) {
         (UDP, _) => (word(0)?, word(2)?, 8),
-        (TCP, _) if rest.get(13)? & SYN != 0 => (word(0)?, word(2)?, (rest[12] >> 4) * 4),
+        (TCP, _) if rest.get(13)? & (SYN | PSH) != 0 => (word(0)?, word(2)?, (rest[12] >> 4) * 4),
         (ICMP, 8) | (ICMPV6, 128) => (word(4)?, 0, 8),
         (ICMP, 0) | (ICMPV6, 129) => (0, word(4)?, 8),
         _ => return None,

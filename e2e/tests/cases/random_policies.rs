@@ -2,9 +2,33 @@
 
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
+use weft_fabric::policy::Request;
 
 /// The label that stands for a pod's service account, in the model and in selectors.
 pub(super) const ACCOUNT: &str = "io.cilium.k8s.policy.serviceaccount";
+
+/// Requests that the entries of [`with_http`] tell apart. Only `{}` allows the last one.
+pub(super) const REQUESTS: [Request; 5] = [
+    request("GET", "/a", "web", &[]),
+    request("POST", "/b/c", "web:80", &[("X-Team", "x")]),
+    request("GET", "/a?b", "api", &[("x-team", "y")]),
+    request("PUT", "/b", "web", &[]),
+    request("DELETE", "/c/a", "Web", &[]),
+];
+
+const fn request(
+    method: &'static str,
+    target: &'static str,
+    host: &'static str,
+    headers: &'static [(&'static str, &'static str)],
+) -> Request {
+    Request {
+        method,
+        target,
+        host,
+        headers,
+    }
+}
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
@@ -219,6 +243,97 @@ fn cilium_ports(random: &mut StdRng) -> Value {
         }
         _ => json!({"toPorts": [{"ports": [one(random, &ports)]}]}),
     }
+}
+
+/// Like [`of_cilium`], with rules that are mostly HTTP rules for port 80, and that often overlap.
+///
+/// The names of the policies contain `version`. With a new one, all rules get new tickets, so a
+/// proxy that has not read them yet waits instead of applying older entries.
+pub(super) fn with_http(
+    random: &mut StdRng,
+    namespaces: &[&str],
+    networks: &[String],
+    version: usize,
+) -> Vec<Value> {
+    let policies = (0..random.random_range(2..4)).map(|number| {
+        let mut policy = json!({
+            "kind": "CiliumClusterwideNetworkPolicy",
+            "metadata": {"name": format!("h{version}-{number}")},
+            "spec": http_spec(random, namespaces, networks),
+        });
+        if random.random_bool(0.5) {
+            policy["kind"] = json!("CiliumNetworkPolicy");
+            policy["metadata"]["namespace"] = json!(namespaces.choose(random));
+        }
+        policy
+    });
+    policies.collect()
+}
+
+fn http_spec(random: &mut StdRng, namespaces: &[&str], networks: &[String]) -> Value {
+    let mut spec = json!({"endpointSelector": selector(random, "app")});
+    let directions = [("ingress", "from"), ("egress", "to")];
+    for (direction, side) in &directions[one(random, &[0..1, 1..2, 0..2, 0..2])] {
+        let with_peers = |mut rule: Value, (kind, peers): (&str, Value)| {
+            if !peers.is_null() {
+                rule[format!("{side}{kind}")] = peers;
+            }
+            rule
+        };
+        let mut rules = Vec::new();
+        for _ in 0..random.random_range(1..3) {
+            let ports = (0..one(random, &[1, 1, 1, 2])).map(|_| http_ports(random));
+            let rule = json!({"toPorts": Vec::from_iter(ports)});
+            let peers = match random.random_bool(0.4) {
+                true => ("Entities", json!([one(random, &["cluster", "all"])])),
+                false => cilium_peers(random, namespaces, networks, false),
+            };
+            rules.push(with_peers(rule, peers));
+        }
+        let plain = |random: &mut StdRng| {
+            let pods = ("Endpoints", json!([selector(random, "app")]));
+            (random.random_bool(0.25)).then(|| with_peers(cilium_ports(random), pods))
+        };
+        rules.extend(plain(random));
+        spec[direction] = rules.into();
+        spec[format!("{direction}Deny")] = Vec::from_iter(plain(random)).into();
+        // Cilium's documentation says that HTTP rules filter even then.
+        if random.random_bool(0.3) {
+            spec["enableDefaultDeny"][direction] = json!(false);
+        }
+    }
+    spec
+}
+
+/// Returns an element of `toPorts`.
+fn http_ports(random: &mut StdRng) -> Value {
+    let ports = [
+        json!({"port": "80", "protocol": "TCP"}),
+        json!({"port": "80", "protocol": "TCP"}),
+        json!({"port": "http", "protocol": "TCP"}),
+        json!({"port": "70", "endPort": 90, "protocol": "TCP"}),
+        json!({"port": "81", "protocol": "TCP"}),
+    ];
+    let entries = [
+        json!({"method": "GET"}),
+        json!({"method": "POST|PUT"}),
+        json!({"path": "/a"}),
+        json!({"path": "/a.*"}),
+        json!({"method": "POST", "path": "/b.*"}),
+        json!({"path": "/b"}),
+        json!({"host": "web"}),
+        json!({"host": "web:.*|api"}),
+        json!({"headers": ["X-Team"]}),
+        json!({"method": "GET", "headers": ["X-Team: y"]}),
+        json!({"headerMatches": [{"name": "X-Team", "value": "x"}]}),
+    ];
+    let http = match random.random_range(0..16) {
+        0 => json!([]),
+        1 => json!([{}]),
+        2..6 => json!([one(random, &entries), one(random, &entries)]),
+        _ => json!([one(random, &entries)]),
+    };
+    json!({"ports": [one(random, &ports)], "rules": {"http": http}})
 }
 
 fn one<T: Clone>(random: &mut StdRng, all: &[T]) -> T {

@@ -108,12 +108,20 @@ fn covering_seeds(mut next: u64) -> Vec<u64> {
 /// Checks these seeds until one fails. If the variables name a history, plays that instead.
 async fn check_all(seeds: impl IntoIterator<Item = u64>) -> Result<()> {
     if let Ok(steps) = std::env::var(STEPS) {
-        let mut history = draw::history(number(SEED).context("WEFT_STEPS needs WEFT_SEED")?);
+        let seed = number(SEED).context("WEFT_STEPS needs WEFT_SEED")?;
+        let mut history = draw::history(seed);
+        let length = history.steps.len();
         if steps != "all" {
             let kept: Result<Vec<_>, _> = steps.split_terminator(',').map(str::parse).collect();
             history = history.only(&kept.context("WEFT_STEPS is `all`, or a list such as 0,4,5")?);
         }
-        return play::play(&history).await;
+        let requests = play::play(&history).await?;
+        let needs_requests = seed == VXLAN && history.steps.len() == length;
+        ensure!(
+            !needs_requests || requests.served > 0 && requests.forbidden > 0,
+            "the HTTP rules of this seed have no effect; choose another: {requests:?}"
+        );
+        return Ok(());
     }
     for seed in seeds {
         check(seed).await?;
@@ -172,9 +180,10 @@ fn list(steps: &[usize]) -> String {
 
 /// Number of lines that are shown of the failure of a whole history.
 const FIRST_LINES: usize = 20;
-const ENCRYPTED: u64 = 314;
-const VXLAN: u64 = 337;
-const DIRECT: u64 = 284;
+const ENCRYPTED: u64 = 177;
+/// Its HTTP rules must allow some requests, and deny others.
+const VXLAN: u64 = 1051;
+const DIRECT: u64 = 862;
 const SEED: &str = "WEFT_SEED";
 /// The numbers of the steps to play, with commas, or `all`.
 const STEPS: &str = "WEFT_STEPS";

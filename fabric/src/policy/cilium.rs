@@ -14,20 +14,41 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use super::{Labels, Packet, Subject, list, selects};
+use super::{Labels, Packet, Subject, Verdict, list, selects};
 use crate::{probe::Probe, responder::Transport};
 
-/// Returns whether the rules allow a packet. `None` if none matches.
-pub(super) fn by_rules(packet: &Packet<'_>, policies: &[Value], direction: &str) -> Option<bool> {
-    let has_match = |name: &str| {
-        applying(packet, policies).any(|(namespace, spec)| {
-            let mut rules = list(&spec[name]).iter();
-            rules.any(|rule| matches(packet, namespace, rule))
-        })
+/// Returns the verdict of the rules that match a packet. `None` if none does.
+pub(super) fn by_rules(
+    packet: &Packet<'_>,
+    policies: &[Value],
+    direction: &str,
+) -> Option<Verdict> {
+    let matching = |name: &str| {
+        let rules = applying(packet, policies).flat_map(|(namespace, spec)| {
+            let rules = list(&spec[name]).iter();
+            rules.filter(move |rule| matches(packet, namespace, rule))
+        });
+        Vec::from_iter(rules)
     };
-    match has_match(&format!("{direction}Deny")) {
-        true => Some(false),
-        false => has_match(direction).then_some(true),
+    if !matching(&format!("{direction}Deny")).is_empty() {
+        return Some(Verdict::Denied);
+    }
+    let rules = matching(direction).into_iter();
+    let lists = Vec::from_iter(rules.flat_map(|it| http_entries(packet, it)));
+    let filtered = Verdict::Filtered(lists.concat());
+    match lists.iter().any(|it| it.is_empty()) {
+        true => Some(filtered.lifted()),
+        false => (!lists.is_empty()).then_some(filtered),
+    }
+}
+
+/// Returns `rules.http` of each element of `toPorts` that has the packet's port. An empty list
+/// allows the packet without a filter, and is the only one of a rule without `toPorts`.
+fn http_entries<'a>(packet: &Packet<'_>, rule: &'a Value) -> Vec<&'a [Value]> {
+    let has_port = |it: &&Value| list(&it["ports"]).iter().any(|it| is_port(packet, it));
+    match list(&rule["toPorts"]) {
+        [] => vec![&[]],
+        all => Vec::from_iter((all.iter().filter(has_port)).map(|it| list(&it["rules"]["http"]))),
     }
 }
 

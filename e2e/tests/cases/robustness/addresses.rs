@@ -13,6 +13,8 @@ pub(super) const NAMESPACES: [&str; 2] = ["shop", "office"];
 /// Namespaces with a router each, and with the same subnets.
 pub(super) const TENANTS: [&str; 2] = ["red", "blue"];
 pub(super) const DNS_POD: &str = "kube-system/dns";
+/// The namespace of the proxy's replicas.
+pub(super) const SYSTEM: &str = "weft-system";
 /// Name of the machine outside the cluster, which is a client and a server.
 pub(super) const OUTSIDE: &str = "outside";
 /// Its domain names, each with the last byte of its addresses.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::Result;
 use weft_e2e::internal::Strongswan;
 use weft_fabric::internal::{Client, set_silent};
+use weft_fabric::responder::{ContainerPort, Responder, Transport};
 use weft_fabric::{management, patience::scaled, tap::Tap};
 
 use super::addresses::{
@@ -24,12 +25,12 @@ use crate::cases::attach::run_ip;
 use crate::cases::lab::{Lab, underlay};
 use crate::cases::programs::Role;
 use crate::cases::witness::Witness;
-use crate::cases::{encapsulation, encryption, host::join};
+use crate::cases::{encapsulation, encryption, host::join, requests};
 
 pub(super) struct Cluster {
     /// The faults that have not ended.
     faults: Vec<Fault>,
-    _servers: [Witness; 2],
+    _servers: (Responder, Witness),
     _daemons: Vec<Strongswan>,
 }
 
@@ -120,6 +121,7 @@ async fn configure(lab: &mut Lab, settings: &Features) -> Result<()> {
         "--hosts",
         "--nb-db=/run/weft/nb.db",
         "--watch-interval=1000",
+        &requests::rules_option(),
         &format!(
             "--probe-interval={}",
             scaled(Duration::from_secs(1)).as_secs().max(3)
@@ -146,7 +148,11 @@ async fn configure(lab: &mut Lab, settings: &Features) -> Result<()> {
 }
 
 /// Adds the outside machine, and returns its servers.
-async fn add_outside(lab: &Lab, settings: &Features, probes: &Probes) -> Result<[Witness; 2]> {
+async fn add_outside(
+    lab: &Lab,
+    settings: &Features,
+    probes: &Probes,
+) -> Result<(Responder, Witness)> {
     let netns = Client::start(&lab.fabric).await?.netns;
     for address in underlay(DOMAINS[1].1) {
         run_ip(
@@ -170,8 +176,11 @@ async fn add_outside(lab: &Lab, settings: &Features, probes: &Probes) -> Result<
     probes
         .lock()
         .add_machine(OUTSIDE, &netns, "eth0", own.collect())?;
-    let serve = |port| Witness::start_at(&netns, OUTSIDE, port, &outside_ips());
-    Ok([serve(80)?, serve(53)?])
+    let (transport, port) = (Transport::Tcp, 80);
+    Ok((
+        Responder::start(&netns, OUTSIDE, &[ContainerPort { transport, port }])?,
+        Witness::start_at(&netns, OUTSIDE, 53, &outside_ips())?,
+    ))
 }
 
 fn name(node: u8) -> String {
@@ -195,6 +204,8 @@ const PROVOKED: &[&str] = &[
     "on nonexistent port 65001",
     // The controller gets its setting before the nodes.
     "set up for VXLAN",
+    // A cluster-wide policy with HTTP rules also selects the namespaces of tenants.
+    "rules.http: is not served for namespaces with their own router",
     // Two egress addresses can select the same pods.
     "selects it too and is older",
 ];

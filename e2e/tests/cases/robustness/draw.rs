@@ -5,11 +5,11 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::addresses::{
-    DNS_POD, JOIN_NETWORKS, NAMESPACES, NODES, POD_NETWORKS, TENANTS, UNDERLAY_NETWORKS,
+    DNS_POD, JOIN_NETWORKS, NAMESPACES, NODES, POD_NETWORKS, SYSTEM, TENANTS, UNDERLAY_NETWORKS,
 };
 use super::features::{Feature, Features};
 use super::history::{Fault, History, Step};
-use super::state::{Change, Label, Pod, Service, State};
+use super::state::{Change, Label, Pod, Replica, Service, State};
 use crate::cases::random_policies;
 
 pub(super) fn history(seed: u64) -> History {
@@ -143,6 +143,11 @@ impl Draw {
                 let policies = self.domain_policies();
                 self.change(Change::Policies(feature, Some(policies)));
             }
+            Feature::Http => {
+                self.put_replicas();
+                let policies = self.policies(feature);
+                self.change(Change::Policies(feature, Some(policies)));
+            }
             _ if feature == Feature::Cilium || Feature::POLICIES.contains(&feature) => {
                 let policies = self.policies(feature);
                 self.change(Change::Policies(feature, Some(policies)));
@@ -156,6 +161,16 @@ impl Draw {
             _ => {
                 let kind = self.one(&Feature::SERVICES);
                 self.put_service(1, kind, &NAMESPACES);
+            }
+        }
+    }
+
+    /// Creates the missing replicas of the proxy, and replaces some of the others.
+    fn put_replicas(&mut self) {
+        for direction in ["ingress", "egress"] {
+            if !self.state.replicas.contains_key(direction) || self.random.random_bool(0.3) {
+                let (name, node) = (format!("{SYSTEM}/p{}", self.steps.len()), self.one(&NODES));
+                self.change(Change::Replica(direction, Replica { name, node }));
             }
         }
     }
@@ -226,6 +241,9 @@ impl Draw {
         let (namespaces, mut all) = (self.namespaces(), Vec::new());
         if kind == Feature::Cilium {
             all = random_policies::of_cilium(&mut self.random, &namespaces, &networks);
+        } else if kind == Feature::Http {
+            let version = self.steps.len();
+            all = random_policies::with_http(&mut self.random, &namespaces, &networks, version);
         }
         while all.is_empty() {
             all = random_policies::random(&mut self.random, &namespaces, &networks);

@@ -30,6 +30,8 @@ pub(super) enum Feature {
     EgressIp,
     /// Policies of both kinds.
     Cilium,
+    /// Cilium's policies with HTTP rules, and a replica of the proxy for each direction.
+    Http,
 }
 
 impl Feature {
@@ -52,13 +54,14 @@ impl Feature {
         Self::LoadBalancer,
         Self::ExternalIps,
     ];
-    const OTHERS: [Self; 6] = [
+    const OTHERS: [Self; 7] = [
         Self::Tenants,
         Self::DomainNames,
         Self::InternalLocal,
         Self::ExternalLocal,
         Self::EgressIp,
         Self::Cilium,
+        Self::Http,
     ];
 
     /// Returns the features that come and go with objects.

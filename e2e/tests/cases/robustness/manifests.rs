@@ -6,7 +6,7 @@ use weft_e2e::internal::DNS_ADDRESSES;
 use super::addresses::{self, DNS_POD, NAMESPACES, NODES, SERVICE_PORT, TENANT_NETWORKS, TENANTS};
 use super::features::{Feature, Features};
 use super::state::{Pod, Service, State};
-use crate::cases::lab::underlay;
+use crate::cases::{lab::underlay, requests::replica};
 
 pub(super) fn objects(settings: &Features, state: &State) -> Vec<Value> {
     let mut all = Vec::from(NODES.map(|it| node(it, state)));
@@ -20,6 +20,9 @@ pub(super) fn objects(settings: &Features, state: &State) -> Vec<Value> {
     }
     all.extend(state.pods.iter().map(|(name, it)| pod(name, it)));
     all.extend(state.pods.get(DNS_POD).map(|_| dns_service(settings)));
+    for (direction, it) in &state.replicas {
+        all.push(replica(&it.name, direction, &format!("n{}", it.node)));
+    }
     all.extend(state.policies.values().flatten().cloned());
     all.extend(
         state

@@ -4,6 +4,8 @@
 //! first node: Service, egress policies, source address ─▶ receiver's node: ingress policies
 //! ```
 //!
+//! A single packet ends at the proxy of an HTTP rule. A request continues if the rule allows it.
+//!
 //! Until the cluster has settled, each of the two nodes may have any state since it last did.
 //!
 //! Must not: share code with weft, or read its rows. Only allocated addresses come from weft.
@@ -12,7 +14,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde_json::{Value, json};
-use weft_fabric::policy::{Subject, passes, passes_to_itself, verdicts};
+use weft_fabric::policy::{Subject, Verdict, passes, passes_to_itself, verdicts};
 use weft_fabric::{probe::Probe, responder::Transport};
 
 use super::addresses::{
@@ -39,6 +41,20 @@ struct Forwarded {
     source: IpAddr,
     to: IpAddr,
     probe: Probe,
+    /// True for a request that gets 403, if the rest of the way accepts its connection.
+    is_forbidden: bool,
+}
+
+impl Forwarded {
+    fn arrival(self, at: &str) -> Arrival {
+        match self.is_forbidden {
+            true => Arrival::forbidden(),
+            false => Arrival {
+                at: at.to_owned(),
+                source: self.source,
+            },
+        }
+    }
 }
 
 /// Returns whether nodes with any of these states can deliver a packet like this.
@@ -47,16 +63,18 @@ pub(super) fn may_arrive(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> 
     let senders = Vec::from_iter(models.iter().filter_map(|it| it.state.pods.get(&way.from)));
     models.iter().any(|first| {
         first.entries(way).into_iter().any(|node| {
-            let mut packets = first.forward(way, node);
-            packets.retain(|it| it.source == arrival.source);
-            // A change is atomic on each node.
+            let packets = first.forward(way, node);
+            // A change is atomic on each node, but a request passes a node several times.
             let is_possible = |last: &&Model<'_>| {
-                std::ptr::eq(first, *last) || last.node_of(&arrival.at) != Some(node)
+                std::ptr::eq(first, *last)
+                    || last.node_of(&arrival.at) != Some(node)
+                    || way.request.is_some()
             };
             models.iter().filter(is_possible).any(|last| {
-                packets
+                let mut received = packets
                     .iter()
-                    .any(|it| last.receiver(way, *it, &senders) == Some(&arrival.at))
+                    .flat_map(|it| last.receive(way, *it, &senders));
+                received.any(|(at, packet)| packet.arrival(at) == *arrival)
             })
         })
     })
@@ -95,17 +113,35 @@ impl<'a> Model<'a> {
 
     /// Returns where the packets arrive that enter at a node, if all nodes have this state.
     pub(super) fn arrivals(&self, way: &Way, node: u8) -> BTreeSet<Arrival> {
-        let arrival = |packet: Forwarded| {
-            let at = self.receiver(way, packet, &[])?.to_owned();
-            Some(Arrival {
-                at,
-                source: packet.source,
-            })
+        let all = self.deliveries(way, node);
+        all.map(|(at, packet)| packet.arrival(at)).collect()
+    }
+
+    /// Like [`Model::arrivals`], for connections. It does not matter which requests pass on them.
+    pub(super) fn connections(&self, way: &Way, node: u8) -> BTreeSet<Arrival> {
+        let [way, _] = way.requests();
+        let arrival = |(at, Forwarded { source, .. }): (&str, _)| Arrival {
+            at: at.to_owned(),
+            source,
         };
-        self.forward(way, node)
-            .into_iter()
-            .filter_map(arrival)
-            .collect()
+        self.deliveries(&way, node).map(arrival).collect()
+    }
+
+    /// Returns whether a single packet on this way may end at a proxy.
+    pub(super) fn meets_a_proxy(&self, way: &Way) -> bool {
+        let counts = |way: &Way, node| {
+            let received = self.deliveries(way, node).count();
+            (self.forward(way, node).len(), received)
+        };
+        let [request, _] = way.requests();
+        self.state.policies.contains_key(&Feature::Http)
+            && matches!(way.probe, Probe::Tcp(_))
+            && (self.entries(way).into_iter()).any(|it| counts(way, it) != counts(&request, it))
+    }
+
+    fn deliveries(&self, way: &Way, node: u8) -> impl Iterator<Item = (&'a str, Forwarded)> {
+        let packets = self.forward(way, node).into_iter();
+        packets.flat_map(move |it| self.receive(way, it, &[]))
     }
 
     /// Returns whether a pod asks the cluster's DNS, and gets replies.
@@ -121,25 +157,27 @@ impl<'a> Model<'a> {
     /// Returns whether a packet may leave its sender only after a DNS reply.
     pub(super) fn depends_on_a_name(&self, way: &Way) -> bool {
         let [from, to] = [way.source, way.to].map(|it| self.subject_at(way, it));
-        let leaves = |policies| verdicts(policies, &from, &to, way.probe, way.to.is_ipv4())[0];
+        let leaves = |policies| {
+            verdicts(policies, &from, &to, way.probe, way.to.is_ipv4())[0] != Verdict::Denied
+        };
         leaves(&self.resolved) && !leaves(&self.policies)
     }
 
     /// Returns a packet for each endpoint that the first node may choose and does not deny.
     fn forward(&self, way: &Way, node: u8) -> Vec<Forwarded> {
-        let Way {
-            mut source,
-            to,
-            probe,
-            ..
-        } = *way;
+        let mut packet = Forwarded {
+            source: way.source,
+            to: way.to,
+            probe: way.probe,
+            is_forbidden: false,
+        };
         let Some((service, is_local)) = self.service(way) else {
-            return Vec::from_iter(self.leave(way, Forwarded { source, to, probe }));
+            return Vec::from_iter(self.leave(way, packet));
         };
         if way.from == OUTSIDE && !is_local {
-            source = self.address(&host(node), way).unwrap_or(source);
+            packet.source = self.address(&host(node), way).unwrap_or(way.source);
         }
-        let probe = match probe {
+        packet.probe = match way.probe {
             Probe::Tcp(_) => Probe::Tcp(80),
             _ => Probe::Udp(53),
         };
@@ -147,7 +185,7 @@ impl<'a> Model<'a> {
         endpoints
             .filter(|(_, pod)| !is_local || pod.node == node)
             .filter_map(|(name, _)| self.address(name, way))
-            .filter_map(|to| self.leave(way, Forwarded { source, to, probe }))
+            .filter_map(|to| self.leave(way, Forwarded { to, ..packet }))
             .collect()
     }
 
@@ -183,51 +221,80 @@ impl<'a> Model<'a> {
             self.subject(&way.from, pod),
             self.subject_at(way, packet.to),
         );
-        let with =
-            |all: [IpAddr; 2]| like(&all, way.to).map(|source| Forwarded { source, ..packet });
+        let with = |all: [IpAddr; 2], packet: Forwarded| {
+            like(&all, way.to).map(|source| Forwarded { source, ..packet })
+        };
         if packet.to == way.source {
             let is_open = passes_to_itself(&self.policies, &from, packet.probe, way.to.is_ipv4());
-            return with(addresses::hairpin_ips()).filter(|_| is_open);
+            return with(addresses::hairpin_ips(), packet).filter(|_| is_open);
         }
         let policies = if self.resolves(&way.from) {
             &self.resolved
         } else {
             &self.policies
         };
-        if !verdicts(policies, &from, &to, packet.probe, way.to.is_ipv4())[0] {
-            return None;
-        }
+        let [verdict, _] = verdicts(policies, &from, &to, packet.probe, way.to.is_ipv4());
+        let packet = self.apply(way, packet, ("egress", &verdict))?;
         if !self.directory[OUTSIDE].own.contains(&packet.to) {
             return Some(packet);
         }
         match self.state.egress.iter().find(|it| *it.1 == pod.app) {
             _ if tenant_of(&way.from).is_some() => None,
             Some(_) if self.state.assignable.is_empty() => None,
-            Some((number, _)) => with(addresses::egress_ips(*number)),
-            None => with(underlay(pod.node)),
+            Some((number, _)) => with(addresses::egress_ips(*number), packet),
+            None => with(underlay(pod.node), packet),
         }
     }
 
     /// Returns the receiver of a packet, if it accepts it. If this state lacks the sender, that may
-    /// also count as one of `senders`.
-    fn receiver(&self, way: &Way, packet: Forwarded, senders: &[&Pod]) -> Option<&'a str> {
+    /// also count as one of `senders`, so there can be several results.
+    fn receive(&self, way: &Way, packet: Forwarded, senders: &[&Pod]) -> Vec<(&'a str, Forwarded)> {
         if self.directory[OUTSIDE].own.contains(&packet.to) {
-            return Some(OUTSIDE);
+            return vec![(OUTSIDE, packet)];
         }
-        let (name, pod) = self.pod_at(way, packet.to)?;
+        let Some((name, pod)) = self.pod_at(way, packet.to) else {
+            return Vec::new();
+        };
         // An outside client can get the host's address too, but is not exempt.
         if packet.to == way.source || way.from == host(pod.node) {
-            return Some(name);
+            return vec![(name, packet)];
+        }
+        if tenant_of(name) != tenant_of(&way.from) {
+            return Vec::new();
         }
         let unknown = senders
             .iter()
             .filter(|_| !self.state.pods.contains_key(&way.from));
         let unknown = unknown.map(|it| self.subject(&way.from, it));
         let to = self.subject(name, pod);
-        let is_open = unknown
-            .chain([self.subject_at(way, packet.source)])
-            .any(|from| verdicts(&self.policies, &from, &to, packet.probe, way.to.is_ipv4())[1]);
-        (is_open && tenant_of(name) == tenant_of(&way.from)).then_some(name)
+        let accept = |from: Subject| {
+            let [_, verdict] = verdicts(&self.policies, &from, &to, packet.probe, way.to.is_ipv4());
+            Some((
+                name.as_str(),
+                self.apply(way, packet, ("ingress", &verdict))?,
+            ))
+        };
+        let senders = unknown.chain([self.subject_at(way, packet.source)]);
+        senders.filter_map(accept).collect()
+    }
+
+    /// Applies the verdict of one direction. `None`: the packet is dropped, or ends at the proxy.
+    fn apply(
+        &self,
+        way: &Way,
+        mut packet: Forwarded,
+        (direction, verdict): (&str, &Verdict),
+    ) -> Option<Forwarded> {
+        let has_proxy =
+            self.state.replicas.contains_key(direction) && tenant_of(&way.from).is_none();
+        match verdict {
+            Verdict::Allowed => {}
+            Verdict::Filtered(_) if has_proxy => {
+                packet.is_forbidden |= !verdict.allows(&way.request?);
+            }
+            Verdict::Filtered(_) | Verdict::Denied => return None,
+        }
+        Some(packet)
     }
 
     /// Returns the pod that has an address on the sender's router.

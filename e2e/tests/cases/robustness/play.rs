@@ -1,10 +1,11 @@
 //! Plays one history in a lab while the probes run.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
-use tokio::task::JoinSet;
+use tokio::{process::Child, task::JoinSet};
 use weft_e2e::internal::Dnsmasq;
 use weft_fabric::kubelet::{Pods, running};
 use weft_fabric::{fabric::FabricConfig, patience::scaled, pod::Pod};
@@ -16,15 +17,24 @@ use super::history::{History, Step};
 use super::model::Model;
 use super::probes::Probes;
 use super::state::{Change, State};
+use super::ways::Arrival;
 use super::{manifests, promises};
 use crate::cases::domain_names::{must_resolve, record};
 use crate::cases::inspect::eventually;
 use crate::cases::lab::{self, Lab, PATIENCE, tell, underlay};
 use crate::cases::policy_model::{forget_cached_flows, marker, text};
 use crate::cases::programs::Setting;
-use crate::cases::{encapsulation, encryption, policies};
+use crate::cases::{encapsulation, encryption, policies, requests};
 
-pub(super) async fn play(history: &History) -> Result<()> {
+/// The numbers of ways on which a settled cluster has served requests, and has replied 403.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Requests {
+    pub served: usize,
+    pub forbidden: usize,
+}
+
+pub(super) async fn play(history: &History) -> Result<Requests> {
+    let mut requests = Requests::default();
     let (settings, began) = (&history.settings, Instant::now());
     let config = FabricConfig {
         is_underlay_ipv6: settings.has(Feature::Ipv6),
@@ -42,6 +52,8 @@ pub(super) async fn play(history: &History) -> Result<()> {
             states: Vec::new(),
             unwritten: None,
             dns: None,
+            proxies: BTreeMap::new(),
+            requests: &mut requests,
         };
         tokio::select! {
             played = player.play(history) => played?,
@@ -51,14 +63,16 @@ pub(super) async fn play(history: &History) -> Result<()> {
         let sent = std::mem::take(&mut *player.probes.lock()).sent;
         let arrived = sent.iter().filter(|it| it.arrival.is_some()).count();
         tell(&format!(
-            "{:?}: {arrived} of {} probes arrived in {:.0?}",
+            "{:?}: {arrived} of {} probes arrived in {:.0?}; {:?}",
             settings.0,
             sent.len(),
-            began.elapsed()
+            began.elapsed(),
+            player.requests
         ));
         player.finish().await
     })
-    .await
+    .await?;
+    Ok(requests)
 }
 
 /// Returns the number of steps before the failure, from the output of a failed history.
@@ -82,6 +96,9 @@ struct Player<'a> {
     /// Changes that follow each other are written at once.
     unwritten: Option<State>,
     dns: Option<Dnsmasq>,
+    /// By the names of their pods.
+    proxies: BTreeMap<String, Child>,
+    requests: &'a mut Requests,
 }
 
 impl Player<'_> {
@@ -120,16 +137,42 @@ impl Player<'_> {
         self.states.push(state);
         objects.push(marker(self.states.len()).0);
         self.probes.lock().states.end = self.states.len();
+        self.add_proxied_ways();
         self.lab.write("case", Some(&text(&objects)))
+    }
+
+    /// Lets the prober send requests on the ways that meet a proxy in the last state.
+    fn add_proxied_ways(&self) {
+        let mut prober = self.probes.lock();
+        let model = Model::new(&self.states[self.states.len() - 1], &prober.directory);
+        let mut ways = prober.ways();
+        ways.retain(|it| it.request.is_none() && model.meets_a_proxy(it));
+        prober.proxied.extend(ways);
+    }
+
+    /// Starts the proxy in each new replica, and ends those of removed ones.
+    async fn follow_replicas(&mut self) -> Result<()> {
+        let replicas = &self.states[self.states.len() - 1].replicas;
+        (self.proxies).retain(|name, _| replicas.values().any(|it| it.name == *name));
+        for (direction, replica) in replicas {
+            if !self.proxies.contains_key(&replica.name) {
+                let pod = self.lab.await_pod(&replica.name).await?;
+                let proxy = requests::start_proxy(&pod, direction).await?;
+                self.proxies.insert(replica.name.clone(), proxy);
+            }
+        }
+        Ok(())
     }
 
     async fn settle(&mut self) -> Result<()> {
         self.cluster.end_faults(self.lab)?;
+        self.follow_replicas().await?;
         let (lab, last) = (&*self.lab, self.states.len() - 1);
         eventually(async || lab.await_group(&marker(self.states.len()).1).await).await?;
-        let wanted = &self.states[last].pods;
-        let are_all =
-            |pods: &Pods| pods.keys().eq(wanted.keys()) && running(pods).len() == wanted.len();
+        let wanted = BTreeSet::from_iter(self.states[last].pods.keys().chain(self.proxies.keys()));
+        let are_all = |pods: &Pods| {
+            pods.keys().eq(wanted.iter().copied()) && running(pods).len() == wanted.len()
+        };
         let pods = lab.kubelet.wait(scaled(PATIENCE), are_all).await?;
         // This wait is cheaper than that of the audit, which compiles again and again.
         lab.nbctl_with(&["--wait=hv"], "sync").await?;
@@ -139,9 +182,11 @@ impl Player<'_> {
             node.appctl("revalidator/wait", &[]).await?;
         }
         forget_cached_flows(lab).await?;
+        self.probes.lock().follow(&pods)?;
+        self.probes.lock().proxied.clear();
+        self.add_proxied_ways();
         let (directory, mut ways) = {
             let mut prober = self.probes.lock();
-            prober.follow(&pods)?;
             prober.states.start = last;
             (prober.directory.clone(), Vec::from_iter(prober.ways()))
         };
@@ -154,6 +199,14 @@ impl Player<'_> {
             self.resolve_all(pod).await?;
         }
         promises::all_allowed_arrives(&self.probes, &models).await?;
+        for way in ways.iter().filter(|it| it.request.is_some()) {
+            let node = models[last].entries(way).first().copied();
+            match node.and_then(|it| models[last].arrivals(way, it).pop_first()) {
+                Some(it) if it == Arrival::forbidden() => self.requests.forbidden += 1,
+                Some(_) => self.requests.served += 1,
+                None => {}
+            }
+        }
         ways.shuffle(&mut StdRng::seed_from_u64(last.try_into()?));
         promises::traces_agree(&models[last], &ways).await?;
         promises::nothing_denied_has_arrived(&self.probes, &models)

@@ -2,6 +2,7 @@
 //!
 //! A probe is one packet with its number as data, and with a source port of its own, so it begins a
 //! new connection. Taps see it arrive even if no program accepts it or no reply can return.
+//! A way that meets a proxy also gets real requests, with their number in a header.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -12,18 +13,20 @@ use std::time::Duration;
 use anyhow::Result;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinSet};
 use weft_cni::netns::Netns;
 use weft_fabric::kubelet::{Pods, running};
+use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 use weft_fabric::probe::{Family, Probe};
 use weft_fabric::tap::{Direction, Tap};
 
-use super::addresses::{OUTSIDE, tenant_of};
+use super::addresses::{OUTSIDE, SYSTEM, namespace_of, tenant_of};
 use super::features::Feature;
 use super::ways::{self, Addresses, Arrival, Directory, Way};
 use crate::cases::encryption::is_plain_tunnel;
 use crate::cases::packet::{echo_request_as, parse_opening, syn, udp_between};
+use crate::cases::requests::{self, Reply};
 use crate::cases::tenants::tenant0;
 
 /// A handle of the [`Prober`].
@@ -41,12 +44,20 @@ pub(super) struct Prober {
     pub arrivals: Vec<(Way, Arrival, Range<usize>)>,
     /// Ways to probe before all others.
     pub urgent: VecDeque<Way>,
+    /// The ways that also get requests.
+    pub proxied: BTreeSet<Way>,
     /// Taps that must see no plain tunnel packet.
     pub uplinks: Vec<Tap>,
     pub plain_packet: Option<Vec<u8>>,
     /// Services stay after their removal, because their addresses must then lead nowhere.
     services: BTreeSet<(u8, Feature)>,
     ends: BTreeMap<String, End>,
+    /// The number of the last single packet from each source port.
+    numbers: BTreeMap<u16, usize>,
+    /// Number of source ports that were taken or skipped.
+    used_ports: usize,
+    /// The open requests, each with its number.
+    requests: JoinSet<(usize, Reply)>,
     /// The rest of the current pass over all ways.
     pass: Vec<Way>,
     /// Number of probes before the last tick.
@@ -64,6 +75,7 @@ pub(super) struct Sent {
 }
 
 struct End {
+    netns: Netns,
     /// Raw sockets for IPv4 and IPv6.
     sockets: [Socket; 2],
     taps: Vec<Tap>,
@@ -121,7 +133,7 @@ impl Prober {
         self.ends
             .retain(|name, end| !end.is_pod || pods.iter().any(|it| it.name() == name));
         for pod in pods {
-            if self.ends.contains_key(pod.name()) {
+            if self.ends.contains_key(pod.name()) || namespace_of(pod.name()) == SYSTEM {
                 continue;
             }
             let (shown, mut own, mut interfaces) = (pod.addresses(), pod.addresses(), vec!["eth0"]);
@@ -148,11 +160,10 @@ impl Prober {
     }
 
     pub(super) fn ways(&self) -> BTreeSet<Way> {
-        ways::all(
-            &self.directory,
-            &Vec::from_iter(self.ends.keys()),
-            &self.services,
-        )
+        let ends = Vec::from_iter(self.ends.keys());
+        let mut all = ways::all(&self.directory, &ends, &self.services);
+        all.extend((&all & &self.proxied).iter().flat_map(Way::requests));
+        all
     }
 
     fn send_some(&mut self, random: &mut StdRng) {
@@ -174,25 +185,49 @@ impl Prober {
     }
 
     fn send(&mut self, way: Way) {
-        let Some(end) = self.ends.get(&way.from) else {
+        if !self.ends.contains_key(&way.from) {
             return;
-        };
-        let data = format!("{TOKEN}{:012}", self.sent.len()).into_bytes();
-        let own = source_port(self.sent.len());
-        let packet = match way.probe {
-            Probe::Icmp => echo_request_as(own, way.source, way.to, 64, &data),
-            Probe::Tcp(port) => syn(way.source, way.to, (own, port), &data),
-            Probe::Udp(port) => udp_between(way.source, way.to, 64, (own, port), &data),
-        };
-        let socket = &end.sockets[usize::from(way.to.is_ipv6())];
+        }
+        let (number, own) = (self.sent.len(), self.take_port(&way));
+        let (end, token) = (&self.ends[&way.from], format!("{TOKEN}{number:0DIGITS$}"));
         // A pod that is being removed has no route. For all others, an error counts as a loss.
-        let _ = socket.send_to(&packet, &SocketAddr::new(way.to, 0).into());
+        if let Some((request, port)) = way.request.zip(way.probe.port()) {
+            if let Ok(socket) = requests::socket(&end.netns, (way.source, own).into()) {
+                let (to, patience) = ((way.to, port).into(), scaled(REQUEST_TIME));
+                self.requests.spawn(async move {
+                    let reply = requests::send(socket, to, (request, &token), patience);
+                    (number, reply.await)
+                });
+            }
+        } else {
+            let data = token.as_bytes();
+            let packet = match way.probe {
+                Probe::Icmp => echo_request_as(own, way.source, way.to, 64, data),
+                Probe::Tcp(port) => syn(way.source, way.to, (own, port), data),
+                Probe::Udp(port) => udp_between(way.source, way.to, 64, (own, port), data),
+            };
+            let socket = &end.sockets[usize::from(way.to.is_ipv6())];
+            let _ = socket.send_to(&packet, &SocketAddr::new(way.to, 0).into());
+            self.numbers.insert(own, number);
+        }
         self.sent.push(Sent {
             way,
             arrival: None,
             has_reply: false,
             oldest_state: self.states.start,
         });
+    }
+
+    /// Returns the source port of a new probe. The second legs of a request differ from it in the
+    /// two lowest bits, so a request takes four ports.
+    fn take_port(&mut self, way: &Way) -> u16 {
+        let count = if way.request.is_some() { 4 } else { 1 };
+        let first = self.used_ports.next_multiple_of(count);
+        self.used_ports = first + count;
+        for taken in first..self.used_ports {
+            self.numbers.remove(&source_port(taken));
+        }
+        source_port(first)
     }
 
     fn receive(&mut self) -> Result<()> {
@@ -207,6 +242,13 @@ impl Prober {
         }
         for (name, frame) in frames {
             self.note(name, &frame);
+        }
+        while let Some(ended) = self.requests.try_join_next() {
+            let (number, reply) = ended?;
+            self.sent[number].has_reply = matches!(reply, Reply::Served(..) | Reply::Forbidden);
+            if reply == Reply::Forbidden {
+                self.arrive(number, Arrival::forbidden());
+            }
         }
         for tap in &self.uplinks {
             if let Some(frame) = tap
@@ -224,8 +266,7 @@ impl Prober {
     fn note(&mut self, at: String, frame: &[u8]) -> Option<()> {
         let (from, to, data) = parse_opening(frame)?;
         if to.port() >= FIRST_PORT {
-            let numbers = usize::from(to.port() - FIRST_PORT)..self.sent.len();
-            let number = numbers.step_by(PORTS).next_back()?;
+            let number = *self.numbers.get(&to.port())?;
             let sent = &mut self.sent[number];
             let port = match sent.way.probe {
                 Probe::Icmp => 0,
@@ -240,24 +281,21 @@ impl Prober {
         // Hosts forward the probes of others, and the underlay floods some.
         let is_receiver =
             self.ends[&at].is_pod || at == OUTSIDE && self.directory[&at].own.contains(&to.ip());
-        let number: usize = str::from_utf8(data)
-            .ok()?
-            .strip_prefix(TOKEN)?
-            .parse()
-            .ok()?;
-        let sent = self.sent.get_mut(number).filter(|_| is_receiver)?;
-        let arrival = Arrival {
-            at,
-            source: from.ip(),
-        };
-        self.is_behind |= number < self.earlier;
-        sent.arrival = Some(arrival.clone());
-        self.arrivals.push((
-            sent.way.clone(),
-            arrival,
-            sent.oldest_state..self.states.end,
-        ));
+        let (_, token) = str::from_utf8(data).ok()?.split_once(TOKEN)?;
+        let number: usize = token.get(..DIGITS)?.parse().ok()?;
+        let sent = self.sent.get(number).filter(|_| is_receiver)?;
+        // A request needs several round trips, so it may well take longer than a tick.
+        self.is_behind |= number < self.earlier && sent.way.request.is_none();
+        let source = from.ip();
+        self.arrive(number, Arrival { at, source });
         Some(())
+    }
+
+    fn arrive(&mut self, number: usize, arrival: Arrival) {
+        let sent = &mut self.sent[number];
+        sent.arrival = Some(arrival.clone());
+        let states = sent.oldest_state..self.states.end;
+        self.arrivals.push((sent.way.clone(), arrival, states));
     }
 }
 
@@ -268,6 +306,7 @@ impl End {
         let [ipv4, ipv6] = netns.run(|| [Domain::IPV4, Domain::IPV6].map(open))?;
         let taps = interfaces.iter().map(|it| Tap::open(netns, it));
         Ok(End {
+            netns: netns.clone(),
             sockets: [ipv4?, ipv6?],
             taps: taps.collect::<Result<_, _>>()?,
             is_pod: false,
@@ -284,6 +323,10 @@ pub(super) const TICK: Duration = Duration::from_millis(50);
 const BATCH: usize = 3;
 const URGENT_BATCH: usize = 16;
 const TOKEN: &str = "probe ";
+/// Length of the number after the token.
+const DIGITS: usize = 12;
+/// Time after which a request is given up.
+const REQUEST_TIME: Duration = Duration::from_secs(2);
 /// Source ports are above the node ports, as those of Linux are.
 const FIRST_PORT: u16 = 32_768;
 const PORTS: usize = 32_768;

@@ -96,7 +96,7 @@ pub(super) async fn all_allowed_arrives(probes: &Probes, models: &[Model<'_>]) -
 pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> {
     let (mut counts, outside) = (BTreeMap::new(), outside_ips());
     let egress = [1, 2].map(egress_ips).concat();
-    for way in ways {
+    for way in ways.iter().filter(|it| it.request.is_none()) {
         if way.from == OUTSIDE {
             trace_agrees(model, way).await?;
             continue;
@@ -104,11 +104,12 @@ pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> 
         let arrival = model
             .entries(way)
             .first()
-            .and_then(|it| model.arrivals(way, *it).pop_first());
+            .and_then(|it| model.connections(way, *it).pop_first());
         let kind = (
             outside.contains(&way.to),
             way.probe.port() == Some(SERVICE_PORT),
             arrival.map(|it| egress.contains(&it.source)),
+            model.meets_a_proxy(way),
         );
         let count = counts.entry(kind).or_insert(0);
         *count += 1;
@@ -132,10 +133,12 @@ async fn trace_agrees(model: &Model<'_>, way: &Way) -> Result<()> {
 
 async fn compare_trace(model: &Model<'_>, way: &Way, node: u8) -> Result<()> {
     let (answer, snapshot) = trace(way, node).await?;
-    let (text, expected) = (answer.text(Layout::default()), model.arrivals(way, node));
+    let (text, expected) = (answer.text(Layout::default()), model.connections(way, node));
     let is_outward = outside_ips().contains(&way.to);
+    let is_filtered = text.contains("depends on the request");
+    ensure!(!is_filtered || model.meets_a_proxy(way), "{text}");
     // Only the command probes the direct path. The paths below are complete without that.
-    if answer.exit == Exit::Unknown && !text.contains("whether the direct path") {
+    if answer.exit == Exit::Unknown && !is_filtered && !text.contains("whether the direct path") {
         // A trace does not know the addresses of names, or the programs of a node.
         let reasons = ["depends on a domain name", "no Service has this port"];
         ensure!(reasons.iter().any(|it| text.contains(it)), "{text}");

@@ -20,6 +20,8 @@ pub(super) struct State {
     pub egress: BTreeMap<u8, Label>,
     /// The nodes that may hold egress addresses.
     pub assignable: Vec<u8>,
+    /// The proxy's replica for `ingress` and for `egress`.
+    pub replicas: BTreeMap<&'static str, Replica>,
     teams: BTreeMap<&'static str, Label>,
 }
 
@@ -34,6 +36,13 @@ pub(super) struct Pod {
     pub resolves: bool,
     /// True if its port 80 has the name `http`.
     pub names_port: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Replica {
+    /// `NAMESPACE/NAME` of its pod.
+    pub name: String,
+    pub node: u8,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +65,7 @@ pub(super) enum Change {
     Service(u8, Option<Service>),
     Egress(u8, Option<Label>),
     Assignable(Vec<u8>),
+    Replica(&'static str, Replica),
     Team(&'static str, Label),
 }
 
@@ -67,6 +77,7 @@ impl State {
             Change::Service(number, service) => set(&mut self.services, number, service),
             Change::Egress(number, app) => set(&mut self.egress, number, app),
             Change::Assignable(nodes) => self.assignable = nodes,
+            Change::Replica(direction, it) => set(&mut self.replicas, direction, Some(it)),
             Change::Team(namespace, team) => set(&mut self.teams, namespace, Some(team)),
         }
     }

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use weft_fabric::probe::Probe;
+use weft_fabric::{policy::Request, probe::Probe};
 
 use super::addresses::{self, DNS_POD, NODES, OUTSIDE, SERVICE_PORT, host, like, tenant_of};
 use super::features::Feature;
-use crate::cases::lab::underlay;
+use crate::cases::{lab::underlay, random_policies::REQUESTS};
 
-/// The first packet of a connection.
+/// The first packet of a connection, or a request on a new connection.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Way {
     /// A key of the [`Directory`].
@@ -18,10 +18,25 @@ pub(super) struct Way {
     pub source: IpAddr,
     pub to: IpAddr,
     pub probe: Probe,
+    /// `None` for a single packet.
+    pub request: Option<Request>,
+}
+
+impl Way {
+    /// Returns the ways of the requests that are sent if this one has HTTP rules.
+    pub(super) fn requests(&self) -> [Way; 2] {
+        [REQUESTS[0], REQUESTS[1]].map(|it| Way {
+            request: Some(it),
+            ..self.clone()
+        })
+    }
 }
 
 impl fmt::Display for Way {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(request) = self.request {
+            write!(out, "{} {} over ", request.method, request.target)?;
+        }
         write!(
             out,
             "{} from {} ({}) to {}",
@@ -35,6 +50,16 @@ impl fmt::Display for Way {
 pub(super) struct Arrival {
     pub at: String,
     pub source: IpAddr,
+}
+
+impl Arrival {
+    /// Stands for the reply 403 to a request. That reply shows neither a receiver nor a source.
+    pub(super) fn forbidden() -> Arrival {
+        Arrival {
+            at: "a proxy that replies 403".to_owned(),
+            source: Ipv4Addr::UNSPECIFIED.into(),
+        }
+    }
 }
 
 /// The hosts, the outside machine, and all pods that have ever run, by name.
@@ -77,6 +102,7 @@ pub(super) fn all(
                     source,
                     to,
                     probe,
+                    request: None,
                 }));
             }
         };
