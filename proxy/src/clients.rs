@@ -1,10 +1,10 @@
-//! Counts the connections or streams of each client, so that one client cannot use the whole proxy.
+//! Counts the connections of each client, so that one client cannot use the whole proxy.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The number of connections or streams from each address. Clones share the numbers.
+/// The number of connections from each address. Clones share the numbers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clients(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
@@ -25,7 +25,7 @@ impl Clients {
     }
 }
 
-/// One counted connection or stream.
+/// One counted connection.
 #[derive(Debug)]
 pub(crate) struct Admission {
     clients: Clients,

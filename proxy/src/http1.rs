@@ -30,16 +30,20 @@ use tracing::debug;
 use weft_requests::internal::{Framing, Normal, Recorded};
 
 use self::head::{Body, Response};
-use self::wire::{Fault, SMALL_READ, Sink, Source, Trailers, Transfer};
-use crate::limits::DISCARD_MAX;
+use self::wire::{Sink, Trailers, Transfer};
+use crate::http2::PREFACE_HEAD;
+use crate::limits::{DISCARD_MAX, SMALL_BUFFER};
+use crate::memory::Account;
 use crate::reply::{Persistence, Reply};
 use crate::session::{End, Session};
+use crate::source::{Fault, Source};
 
 /// The reason why [`relay`] has returned.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     Ended(End),
-    /// The client speaks HTTP/2, and has sent these bytes. The second leg is still unused.
+    /// The client speaks HTTP/2, and has sent these bytes after [`PREFACE_HEAD`]. The second leg
+    /// is still unused.
     Http2(BytesMut),
 }
 
@@ -50,12 +54,13 @@ pub(crate) async fn relay(
     session: &Session,
 ) -> Outcome {
     let ((from_client, to_client), (from_server, to_server)) = (first.split(), second.split());
+    let account = &session.account;
     let mut relay = Relay {
-        from_client: Source::new(from_client),
-        to_server: Sink::new(to_server),
+        from_client: Source::new(from_client, account),
+        to_server: Sink::new(to_server, account),
         down: Downstream {
-            from_server: Source::new(from_server),
-            to_client: Sink::new(to_client),
+            from_server: Source::new(from_server, account),
+            to_client: Sink::new(to_client, account),
             session,
         },
         has_forwarded: false,
@@ -63,9 +68,8 @@ pub(crate) async fn relay(
     let mut is_first = true;
     loop {
         let exchanged = match relay.next_head().await {
-            Ok(mut head) if is_first && head == PREFACE => {
-                head.unsplit(relay.from_client.buffer);
-                return Outcome::Http2(head);
+            Ok(head) if is_first && head == PREFACE_HEAD => {
+                return Outcome::Http2(relay.from_client.buffer);
             }
             Ok(head) => relay.exchange(&head).await,
             Err(end) => Err(end),
@@ -80,14 +84,15 @@ pub(crate) async fn relay(
 /// Both legs. Its methods return an error when the connection must end.
 struct Relay<'a> {
     from_client: Source<'a>,
-    to_server: Sink<WriteHalf<'a>>,
+    to_server: Sink<'a, WriteHalf<'a>>,
     down: Downstream<'a>,
     has_forwarded: bool,
 }
 
 impl Relay<'_> {
-    async fn next_head(&mut self) -> Result<BytesMut, End> {
+    async fn next_head(&mut self) -> Result<Vec<u8>, End> {
         let session = self.down.session;
+        self.down.from_server.shrink();
         // Closing at once would fail a request that is on its way.
         let idle_in_shutdown = async {
             session.stop.cancelled().await;
@@ -109,6 +114,7 @@ impl Relay<'_> {
             Err(Fault::Broken | Fault::Unwritable) => return Err(End::Reset),
             Err(Fault::Malformed) => Reply::MALFORMED,
             Err(Fault::TooLarge) => Reply::TOO_LARGE,
+            Err(Fault::Exhausted) => Reply::EXHAUSTED,
             Err(Fault::TooSlow) => Reply::TOO_SLOW,
         };
         Err(self.down.refuse(&reply, "").await)
@@ -126,6 +132,14 @@ impl Relay<'_> {
                 return Err(self.down.refuse(&reply, method).await);
             }
         };
+        // The normal form may hold a copy of the target.
+        let mut charge = self.down.session.account.charge();
+        if charge
+            .set(head.len().saturating_add(request.target.len()))
+            .is_err()
+        {
+            return Err(self.down.refuse(&Reply::EXHAUSTED, request.method).await);
+        }
         match self.down.session.policy.evaluate(&request).await {
             Ok(()) => self.forward(&request).await,
             Err(reply) => self.deny(&request, &reply).await,
@@ -143,7 +157,7 @@ impl Relay<'_> {
         self.down.send(&message).await?;
         let mut discard = Transfer {
             from: &mut self.from_client,
-            to: &mut Sink::new(tokio::io::sink()),
+            to: &mut Sink::new(tokio::io::sink(), &session.account),
         };
         let discarded = discard.body(request.framing, Trailers::Remove, DISCARD_MAX);
         match timeout(session.limits.head, discarded).await {
@@ -160,7 +174,7 @@ impl Relay<'_> {
             from: &mut self.from_client,
             to: &mut self.to_server,
         };
-        let is_sent = AtomicBool::new(false);
+        let (is_sent, account) = (AtomicBool::new(false), &self.down.session.account);
         let next = {
             let mut response = pin!(self.down.response(request, &is_sent));
             let mut next = None;
@@ -181,7 +195,7 @@ impl Relay<'_> {
                 (Ok(()), None) => tokio::select! {
                     biased;
                     next = response => next?,
-                    () = client_broken(&mut up) => return Err(End::Reset),
+                    () = client_broken(&mut up, account) => return Err(End::Reset),
                 },
                 // A server that has refused the body may have sent its reason.
                 (Err(Fault::Unwritable), None) => return response.await.and(Err(End::Close)),
@@ -200,10 +214,12 @@ impl Relay<'_> {
     }
 }
 
-/// Returns if the client resets the connection while it waits for a response. Passes a FIN on.
-async fn client_broken(up: &mut Transfer<'_, '_, WriteHalf<'_>>) {
-    while up.from.buffer.len() < SMALL_READ {
-        match up.from.fill(SMALL_READ).await {
+/// Returns if the client resets the connection while it waits for a response, or if it has no
+/// memory for the requests that it sends meanwhile. Passes a FIN on.
+async fn client_broken(up: &mut Transfer<'_, '_, WriteHalf<'_>>, account: &Account) {
+    let mut stall = account.charge();
+    while up.from.buffer.len() < SMALL_BUFFER {
+        match up.from.fill().await {
             Ok(()) => {}
             // Pipelined requests come before the FIN.
             Err(Fault::Closed) if !up.from.buffer.is_empty() => break,
@@ -215,7 +231,9 @@ async fn client_broken(up: &mut Transfer<'_, '_, WriteHalf<'_>>) {
             Err(_) => return,
         }
     }
-    pending().await
+    if up.from.buffer.len() < SMALL_BUFFER || stall.set(account.stall_cost()).is_ok() {
+        pending().await
+    }
 }
 
 /// After `Expect` and an early response, the next bytes may be the body or another request.
@@ -233,7 +251,7 @@ enum Next {
 /// The direction from the server to the client.
 struct Downstream<'a> {
     from_server: Source<'a>,
-    to_client: Sink<WriteHalf<'a>>,
+    to_client: Sink<'a, WriteHalf<'a>>,
     session: &'a Session,
 }
 
@@ -260,9 +278,11 @@ impl<'a> Downstream<'a> {
                 Ok(head) => head,
                 // Without a response, the client can decide whether to retry.
                 Err(Fault::Closed) => return Err(End::Close),
-                Err(Fault::Broken) => return Err(End::Reset),
-                Err(_) => BytesMut::new(),
+                Err(Fault::Broken | Fault::Exhausted) => return Err(End::Reset),
+                Err(_) => Vec::new(),
             };
+            let mut charge = self.session.account.charge();
+            charge.set(head.len()).or(Err(End::Reset))?;
             let Some(response) = Response::parse(&head) else {
                 break;
             };
@@ -293,9 +313,9 @@ impl<'a> Downstream<'a> {
                 true => response.push_as_last(&mut self.to_client),
                 false => response.push(&mut self.to_client),
             }
-            // The buffer can reuse its memory only after the head is dropped.
+            // A body may take long.
             drop(response);
-            drop(head);
+            drop((head, charge));
             self.body(body).await?;
             return match closes || is_last {
                 true => Err(End::Close),
@@ -337,6 +357,3 @@ impl<'a> Downstream<'a> {
         }
     }
 }
-
-/// The part of HTTP/2's preface that looks like a head (RFC 9113 §3.4).
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\n";

@@ -1,236 +1,296 @@
-//! Relays HTTP/2 without TLS between the two legs, with hyper.
+//! Relays HTTP/2 without TLS between the two legs, frame by frame.
 //!
 //! ```text
-//!   first leg ─▶ hyper's server ─▶ a task for each stream ─▶ hyper's client ─▶ second leg
+//!   first leg  ─▶ Source ─▶ frame.rs ─▶ leg.rs ─▶ streams.rs ─▶ output ─▶ second leg
+//!   first leg  ◀─ output ◀─ streams.rs ◀─ leg.rs ◀─ frame.rs ◀─ Source ◀─ second leg
 //! ```
 //!
-//! hyper's tasks end with their connection. Bodies, trailers and resets of streams pass unchanged.
-//! When the server or the proxy shuts down, the client gets GOAWAY and its open streams continue.
+//! The proxy buffers no stream: it stops reading a socket while the other one is full. The crate
+//! h2 would hold a window for each stream, and it removes a path's fragment before a caller can
+//! refuse it.
+//!
+//! Invariant: the client's bytes reach the server only as a head that was written from the normal
+//! form, as the body or the trailers of that request, or in the fixed fields of control frames.
+//! Until the server has sent `SETTINGS`, it gets only the preface, because a server of HTTP/1.1
+//! could find a request in a body.
 
-use std::error::Error;
-use std::io::Cursor;
-use std::pin::{Pin, pin};
-use std::sync::Arc;
-use std::task::{Context, Poll};
+mod frame;
+mod hpack;
+mod leg;
+mod request;
+mod streams;
 
-use bytes::{Bytes, BytesMut};
-use h2::Reason;
-use http::header::HOST;
-use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{Request, Response, Uri};
-use http_body::{Body, Frame};
-use http_body_util::{Either, Full};
-use hyper::body::Incoming;
-use hyper::client::conn::http2::{self as client, SendRequest};
-use hyper::server::conn::http2 as server;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::io::AsyncReadExt as _;
+use std::io::ErrorKind;
+use std::pin::pin;
+
+use bytes::{Buf as _, BytesMut};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
-use weft_requests::internal::{Field, Recorded, normalise};
+use tokio::net::tcp::WriteHalf;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::debug;
 
-use crate::clients::Admission;
-use crate::limits::{
-    CONNECTION_WINDOW, HEAD_MAX, HEADERS_MAX, STREAM_BUFFER, STREAM_WINDOW, STREAMS_MAX,
-};
-use crate::reply::Reply;
+use self::frame::{Code, DATA, Frame, HEADERS, PADDED, PREFIX};
+use self::streams::Streams;
+use crate::limits::{LARGE_BUFFER, SMALL_BUFFER, TABLES_COST};
+use crate::memory::{Charge, Exhausted};
+use crate::policy::Policy;
 use crate::session::{End, Session};
+use crate::source::{Fault, Source};
 
-/// Relays streams until the connection ends. `received` has the client's first bytes.
+/// The start of the client's preface, which looks like a head of HTTP/1.1 (RFC 9113 §3.4).
+pub(crate) const PREFACE_HEAD: &[u8] = b"PRI * HTTP/2.0\r\n\r\n";
+const PREFACE_REST: &[u8] = b"SM\r\n\r\n";
+
+/// Relays frames until the connection ends. `received` has the bytes after [`PREFACE_HEAD`].
 pub(crate) async fn relay(
     received: BytesMut,
     first: &mut TcpStream,
-    second: TcpStream,
-    session: Session,
+    second: &mut TcpStream,
+    session: &Session,
 ) -> End {
-    let handshake = client::Builder::new(TokioExecutor::new())
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_send_buf_size(STREAM_BUFFER)
-        .max_header_list_size(HEAD_MAX.into())
-        .handshake(TokioIo::new(second));
-    let Ok((sender, second)) = handshake.await else {
-        return End::Reset;
-    };
-    let streams = Arc::new(Streams {
+    let ((from_client, to_client), (from_server, to_server)) = (first.split(), second.split());
+    let mut relay = Relay {
+        from_client: Source::new(from_client, &session.account),
+        from_server: Source::new(from_server, &session.account),
+        to_client,
+        to_server,
+        streams: Streams::new(session),
         session,
-        sender,
-        queue: Arc::new(Semaphore::new(STREAMS_MAX.into())),
-        used: Notify::new(),
-        refused: Notify::new(),
-    });
-    let (reader, writer) = first.split();
-    let first = tokio::io::join(Cursor::new(received).chain(reader), writer);
-    let service = service_fn(|request| Arc::clone(&streams).forward(request));
-    let first = server::Builder::new(TokioExecutor::new())
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_send_buf_size(STREAM_BUFFER)
-        .max_header_list_size(HEAD_MAX.into())
-        .max_concurrent_streams(u32::from(STREAMS_MAX))
-        .auto_date_header(false)
-        .serve_connection(TokioIo::new(first), service);
-    let (mut first, mut second) = (pin!(first), pin!(second));
-    let (mut has_server, mut is_closing) = (true, false);
-    let mut leaving = pin!(streams.leaving());
-    loop {
-        tokio::select! {
-            served = &mut first => return served.map_or(End::Reset, |()| End::Close),
-            _ = &mut second, if has_server => has_server = false,
-            () = &mut leaving, if !is_closing => {}
-        }
-        if !std::mem::replace(&mut is_closing, true) {
-            first.as_mut().graceful_shutdown();
-        }
+        charge: session.account.charge(),
+        replied: 0,
+        rules_deadline: None,
+        waits_for_rules: false,
+    };
+    relay.from_client.buffer = received;
+    if timeout(session.limits.head, relay.preface()).await != Ok(Ok(())) {
+        return End::Reset;
     }
+    let code = relay.run().await;
+    debug!(?code, "closing");
+    let streams = &mut relay.streams;
+    // The first frame for the client must be the server's settings.
+    if !streams.server.has_settings {
+        return End::Reset;
+    }
+    streams.refuse_further(code);
+    if relay.write().is_none() || relay.settle([false; 2]).is_err() {
+        return End::Reset;
+    }
+    let streams = &relay.streams;
+    // Errors are ignored, because one peer has usually closed its leg.
+    let flushed = async {
+        tokio::join!(
+            relay.to_client.write_all(&streams.client.output),
+            relay.to_server.write_all(&streams.server.output)
+        )
+    };
+    let flushed = timeout(session.limits.head, flushed).await;
+    flushed.map_or(End::Reset, |_| End::Close)
 }
 
-/// The state that the streams of a connection share.
-struct Streams {
-    session: Session,
-    sender: SendRequest<Upload>,
-    /// Bounds the queue of hyper's client, in which a request stays even after its stream is reset.
-    /// If it is full, a stream waits.
-    queue: Arc<Semaphore>,
-    /// Notified by each request.
-    used: Notify,
-    /// Notified when the server accepts no more streams.
-    refused: Notify,
+struct Relay<'a> {
+    from_client: Source<'a>,
+    from_server: Source<'a>,
+    to_client: WriteHalf<'a>,
+    to_server: WriteHalf<'a>,
+    streams: Streams<'a>,
+    session: &'a Session,
+    /// For both legs' buffers, and for the kernel's queues while they are stalled.
+    charge: Charge<'a>,
+    /// Bytes of the proxy's own frames that the client is behind with.
+    replied: usize,
+    /// The time until which requests wait. `None` while the ticket is known.
+    rules_deadline: Option<Instant>,
+    waits_for_rules: bool,
 }
 
-impl Streams {
-    /// Returns when the client must open another connection for its next requests.
-    async fn leaving(&self) {
-        let shutdown = async {
-            self.session.stop.cancelled().await;
+impl Relay<'_> {
+    async fn preface(&mut self) -> Result<(), Fault> {
+        self.charge.set(TABLES_COST)?;
+        while self.from_client.buffer.len() < PREFACE_REST.len() {
+            self.from_client.fill().await?;
+        }
+        if self.from_client.buffer.split_to(PREFACE_REST.len()) != PREFACE_REST {
+            return Err(Fault::Malformed);
+        }
+        self.streams.server.output = [PREFACE_HEAD, PREFACE_REST].concat();
+        Ok(())
+    }
+
+    /// Returns the reason for the end of the connection.
+    async fn run(&mut self) -> Code {
+        let session = self.session;
+        let mut stop = pin!(session.stop.cancelled());
+        let mut grace = pin!(async { sleep(session.limits.grace).await });
+        let (mut is_stopping, mut is_overdue, mut has_left) = (false, false, false);
+        let mut has_server = true;
+        loop {
+            // The server's frames come first, because its settings release the client's.
+            let Ok(down) = self.pass_down() else {
+                return Code::Internal;
+            };
+            let window = self.streams.window();
+            let up = match self.pass_up() {
+                Ok(up) => up,
+                Err(code) => return code,
+            };
             // Some clients report an error if GOAWAY comes before their first request.
-            let _ = timeout(self.session.limits.grace, self.used.notified()).await;
-        };
-        tokio::select! {
-            () = shutdown => {}
-            () = self.refused.notified() => {}
-        }
-    }
-
-    /// Returns the response for a stream, or the reason with which hyper resets the stream.
-    async fn forward(
-        self: Arc<Self>,
-        mut request: Request<Incoming>,
-    ) -> Result<Response<Either<Download, Full<Bytes>>>, h2::Error> {
-        self.used.notify_one();
-        match self.evaluate(&request).await {
-            Ok(uri) => *request.uri_mut() = uri,
-            Err(reply) => return Ok(reply.to_http2(&request).map(Either::Right)),
-        }
-        let (client, most) = (self.session.client, self.session.limits.streams_per_client);
-        let admission = self.session.streams.admit(client, most);
-        let admission = Arc::new(admission.ok_or(Reason::REFUSED_STREAM)?);
-        let place = Arc::clone(&self.queue).acquire_owned().await;
-        let place = place.or(Err(Reason::REFUSED_STREAM))?;
-        let request = request.map(|body| Counted::new(body, (Arc::clone(&admission), place)));
-        let (method, uri) = (request.method().clone(), request.uri().clone());
-        match self.sender.clone().try_send_request(request).await {
-            Ok(response) => {
-                self.session.policy.counter.add(&Recorded {
-                    path: uri.path(),
-                    method: method.as_str(),
-                    host: uri.authority().map_or("", Authority::as_str),
-                    status: response.status().as_u16(),
-                    count: 1,
-                    with_query: uri.query().is_some().into(),
-                    ..Recorded::default()
-                });
-                Ok(response.map(|it| Either::Left(Counted::new(it, admission))))
+            let may_leave = is_overdue || is_stopping && self.streams.is_used();
+            if may_leave && self.streams.server.has_settings && !has_left {
+                has_left = true;
+                self.streams.leave();
             }
-            Err(mut failure) => {
-                let is_unsent = failure.take_message().is_some();
-                Err(self.reason(is_unsent, &failure.into_error()).into())
+            if self.streams.is_finished() || !has_server && down == Input::Used {
+                return Code::NoError;
+            }
+            let Some(has_written) = self.write() else {
+                return Code::NoError;
+            };
+            let may_pass = has_written || self.streams.window() > window;
+            if may_pass && (up, down) != (Input::Used, Input::Used) {
+                continue;
+            }
+            // A source that waits still reads a little, to notice the end of its connection.
+            let reads_client = up == Input::Used || self.from_client.buffer.len() < SMALL_BUFFER;
+            let reads_server = down == Input::Used || self.from_server.buffer.len() < SMALL_BUFFER;
+            if self.settle([!reads_client, !reads_server]).is_err() {
+                return Code::EnhanceYourCalm;
+            }
+            let deadline = self.rules_deadline;
+            let rules = async { timeout_at(deadline?, session.policy.known()).await.ok() };
+            tokio::select! {
+                read = self.from_client.fill(), if reads_client => match read {
+                    Ok(()) => {}
+                    Err(Fault::Exhausted) => return Code::EnhanceYourCalm,
+                    Err(_) => return Code::NoError,
+                },
+                read = self.from_server.fill(), if reads_server && has_server => match read {
+                    Ok(()) => {}
+                    Err(Fault::Exhausted) => return Code::EnhanceYourCalm,
+                    Err(_) => has_server = false,
+                },
+                _ = self.to_client.writable(), if !self.streams.client.output.is_empty() => {}
+                _ = self.to_server.writable(), if !self.streams.server.output.is_empty() => {}
+                _ = rules, if self.waits_for_rules => {}
+                () = &mut stop, if !is_stopping => is_stopping = true,
+                () = &mut grace, if is_stopping && !is_overdue => is_overdue = true,
             }
         }
     }
 
-    /// Returns the URI to forward, or the proxy's own reply.
-    async fn evaluate(&self, request: &Request<Incoming>) -> Result<Uri, Reply> {
-        let (uri, headers) = (request.uri(), request.headers());
-        if headers.len() > HEADERS_MAX {
-            return Err(Reply::TOO_LARGE);
+    /// Charges the memory with which the relay is about to wait. `is_unread` is for the client's
+    /// socket and the server's.
+    fn settle(&mut self, is_unread: [bool; 2]) -> Result<(), Exhausted> {
+        let mut held = TABLES_COST;
+        let receivers = [&self.streams.server, &self.streams.client];
+        for (to, is_unread) in receivers.into_iter().zip(is_unread) {
+            held = held.saturating_add(to.held());
+            if is_unread || !to.output.is_empty() {
+                held = held.saturating_add(self.session.account.stall_cost());
+            }
         }
-        let mut fields = Vec::from_iter(headers.iter().map(|(name, value)| Field {
-            name: name.as_str(),
-            value: value.as_bytes(),
-        }));
-        let authority = uri.authority().map(Authority::as_str);
-        // A different `Host` makes two, which the normal form refuses.
-        if let Some(value) = authority.filter(|it| headers.get(HOST).is_none_or(|host| host != it))
-        {
-            let (name, value) = ("host", value.as_bytes());
-            fields.push(Field { name, value });
-        }
-        let count = fields.len();
-        let target = uri.path_and_query().map_or("", PathAndQuery::as_str);
-        let normal = normalise(request.method().as_str(), target, fields)?;
-        let scheme = uri.scheme().cloned().unwrap_or(Scheme::HTTP);
-        // The normal form removes only headers that HTTP/2 does not allow.
-        if normal.fields.len() != count || scheme != Scheme::HTTP && scheme != Scheme::HTTPS {
-            return Err(Reply::MALFORMED);
-        }
-        self.session.policy.evaluate(&normal).await?;
-        if normal.target == target && authority == Some(normal.host) {
-            return Ok(uri.clone());
-        }
-        let uri = Uri::builder().scheme(scheme).authority(normal.host);
-        let uri = uri.path_and_query(&*normal.target).build();
-        uri.or(Err(Reply::MALFORMED))
+        self.charge.set(held)
     }
 
-    /// Returns the reason for a stream that has failed on the second leg. After `REFUSED_STREAM`,
-    /// a client may repeat any request, so the server must not have processed it.
-    fn reason(&self, is_unsent: bool, error: &hyper::Error) -> Reason {
-        let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
-        let cause = cause.filter(|cause| cause.is_remote());
-        let is_after_goaway =
-            cause.is_some_and(|it| it.is_go_away() && it.reason() == Some(Reason::NO_ERROR));
-        if is_unsent || is_after_goaway {
-            self.refused.notify_one();
-            return Reason::REFUSED_STREAM;
+    /// Handles the client's frames while their receivers have room.
+    fn pass_up(&mut self) -> Result<Input, Code> {
+        self.waits_for_rules = false;
+        while let Some(frame) = Frame::parse(&self.from_client.buffer)? {
+            let Streams { client, server, .. } = &self.streams;
+            let waits_for_server = client.has_settings && !server.has_settings;
+            if waits_for_server || server.output.len().max(self.replied) >= LARGE_BUFFER {
+                return Ok(Input::Waiting);
+            }
+            if frame.kind == HEADERS && waits(&self.session.policy, &mut self.rules_deadline) {
+                self.waits_for_rules = true;
+                return Ok(Input::Waiting);
+            }
+            let (before, length) = (client.output.len(), frame.payload.len());
+            self.streams.receive_from_client(frame)?;
+            let replied = self.streams.client.output.len().saturating_sub(before);
+            self.replied = self.replied.saturating_add(replied);
+            self.from_client
+                .buffer
+                .advance(PREFIX.saturating_add(length));
         }
-        let reset = cause.filter(|cause| cause.is_reset());
-        reset
-            .and_then(h2::Error::reason)
-            .unwrap_or(Reason::INTERNAL_ERROR)
+        Ok(Input::Used)
+    }
+
+    /// Handles the server's frames while the client has room.
+    fn pass_down(&mut self) -> Result<Input, Code> {
+        let buffer = &mut self.from_server.buffer;
+        while let Some(frame) = Frame::parse(buffer)? {
+            if self.streams.client.output.len() >= LARGE_BUFFER {
+                return Ok(Input::Waiting);
+            }
+            let window = self.streams.window();
+            let split = frame.payload.split_at_checked(window);
+            let (DATA, Some((part, rest @ [_, ..]))) = (frame.kind, split) else {
+                let length = PREFIX.saturating_add(frame.payload.len());
+                self.streams.receive_from_server(frame)?;
+                buffer.advance(length);
+                continue;
+            };
+            // The proxy's replies have used a part of the window that the server counts on.
+            if !part.is_empty() && !frame.has(PADDED) {
+                let prefix = Frame::new(DATA, frame.flags, frame.stream, rest).prefix();
+                let part = Frame::new(DATA, 0, frame.stream, part);
+                self.streams.receive_from_server(part)?;
+                buffer.advance(window);
+                buffer.iter_mut().zip(prefix).for_each(|(to, it)| *to = it);
+            }
+            return Ok(Input::Waiting);
+        }
+        Ok(Input::Used)
+    }
+
+    /// Writes as much as the sockets take at once. Returns whether they have taken anything, or
+    /// `None` if the client has gone.
+    fn write(&mut self) -> Option<bool> {
+        let Streams { client, server, .. } = &mut self.streams;
+        let to_server = write(&self.to_server, &mut server.output);
+        // The server's last frames can still be read.
+        let to_server = to_server.unwrap_or_else(|| std::mem::take(&mut server.output).len());
+        let to_client = write(&self.to_client, &mut client.output)?;
+        self.replied = self.replied.saturating_sub(to_client);
+        Some(to_server > 0 || to_client > 0)
     }
 }
 
-type Upload = Counted<(Arc<Admission>, OwnedSemaphorePermit)>;
-type Download = Counted<Arc<Admission>>;
-
-/// A body that counts against limits until it is dropped. It gives no size, so hyper adds no
-/// `Content-Length`.
-struct Counted<T> {
-    body: Incoming,
-    _share: T,
+/// The state of the frames from one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Input {
+    /// All complete frames are handled.
+    Used,
+    /// The next frame cannot be handled yet.
+    Waiting,
 }
 
-impl<T> Counted<T> {
-    fn new(body: Incoming, _share: T) -> Self {
-        Self { body, _share }
+/// Returns whether a request must wait for the rules of its ticket. All requests of a connection
+/// share one deadline, because each delays those behind it.
+fn waits(policy: &Policy, deadline: &mut Option<Instant>) -> bool {
+    if policy.is_known() {
+        *deadline = None;
+        return false;
     }
+    let now = Instant::now();
+    *deadline = deadline.or(now.checked_add(policy.patience));
+    deadline.is_some_and(|it| it > now)
 }
 
-impl<T: Unpin> Body for Counted<T> {
-    type Data = Bytes;
-    type Error = hyper::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
-        Pin::new(&mut self.body).poll_frame(context)
+/// Moves bytes into a socket without waiting, and returns their number. `None` if it is broken.
+fn write(stream: &WriteHalf<'_>, output: &mut Vec<u8>) -> Option<usize> {
+    if output.is_empty() {
+        return Some(0);
     }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+    let written = match stream.try_write(output) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
+        written => written.ok()?,
+    };
+    output.drain(..written);
+    if output.is_empty() && output.capacity() > SMALL_BUFFER {
+        *output = Vec::new();
     }
+    Some(written)
 }

@@ -5,6 +5,7 @@
 //!                                   │           └▶ http2.rs
 //!   Rules ─▶ policy.rs ◀────────────┴── each request, with the ticket of its connection
 //!   controller ◀─ record.rs ◀───────── each response
+//!                 memory.rs ◀────── each connection, buffer and stream
 //! ```
 //!
 //! The switch sends the client's connection, the *first leg*, to the proxy's pod. Its *ticket*
@@ -29,6 +30,7 @@ mod clients;
 mod http1;
 mod http2;
 mod limits;
+mod memory;
 mod network;
 mod pod;
 mod policy;
@@ -36,6 +38,7 @@ mod record;
 mod reply;
 mod server;
 mod session;
+mod source;
 
 /// Items for weft's other crates, which may change in any version.
 #[doc(hidden)]

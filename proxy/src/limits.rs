@@ -12,10 +12,11 @@ pub struct Limits {
     pub connections: usize,
     /// Open connections from one address.
     pub connections_per_client: usize,
-    /// Those of them that use HTTP/2, which can hold more memory.
-    pub http2_per_client: usize,
-    /// Forwarded streams of HTTP/2 that one address has open. A further one is refused.
-    pub streams_per_client: usize,
+    /// Bytes that `memory.rs` grants to all clients. The rest of the pod's 1 GiB is for the rules,
+    /// the record, the allocator, and the queues of connections that are not stalled.
+    pub memory: usize,
+    /// Bytes that it grants to one address.
+    pub memory_per_client: usize,
     /// Time from the first byte of a head to its last, and for the body of a denied request.
     pub head: Duration,
     /// Time to open the second leg.
@@ -33,8 +34,8 @@ impl Default for Limits {
         Self {
             connections: 16_384,
             connections_per_client: 2048,
-            http2_per_client: 64,
-            streams_per_client: 2048,
+            memory: 640 << 20,
+            memory_per_client: 96 << 20,
             head: Duration::from_secs(10),
             connect: Duration::from_secs(10),
             unknown_ticket: Duration::from_secs(2),
@@ -53,13 +54,30 @@ pub(crate) const RESPONSE_HEADERS_MAX: usize = 256;
 /// The largest body of a denied request after which the connection stays usable, in bytes.
 pub(crate) const DISCARD_MAX: u64 = 1 << 20;
 /// Limit for the open streams of one connection of HTTP/2.
-pub(crate) const STREAMS_MAX: u16 = 128;
-/// Bytes that a peer may send ahead on one stream.
-pub(crate) const STREAM_WINDOW: u32 = 64 << 10;
-/// Bytes that a peer may send ahead on all streams of a connection.
-pub(crate) const CONNECTION_WINDOW: u32 = 2 << 20;
-/// Bytes of one stream that wait for the socket.
-pub(crate) const STREAM_BUFFER: usize = 16 << 10;
+pub(crate) const STREAMS_MAX: u32 = 1024;
+/// Bytes of a buffer for heads. Most connections never need a larger one.
+pub(crate) const SMALL_BUFFER: usize = 4 << 10;
+/// Bytes of a buffer for bodies.
+pub(crate) const LARGE_BUFFER: usize = 32 << 10;
+/// `SO_RCVBUF` of the second legs of a client's first connections, for distant servers.
+pub(crate) const LARGE_QUEUE: u32 = 512 << 10;
+/// Bytes of a client's memory from which its new connections get [`SMALL_QUEUE`].
+pub(crate) const LARGE_QUEUES_BELOW: usize = 384 << 10;
+/// `SO_RCVBUF` of all other sockets. It equals the size with which Linux starts a queue, which
+/// would otherwise grow to several MiB.
+pub(crate) const SMALL_QUEUE: u32 = 64 << 10;
+/// Unsent bytes from which a socket takes no more (`TCP_NOTSENT_LOWAT`).
+pub(crate) const UNSENT_MAX: u32 = 32 << 10;
+/// Bytes in the send queue of a stalled socket. A write may exceed [`UNSENT_MAX`] by one segment.
+pub(crate) const SEND_QUEUE_COST: usize = 96 << 10;
+/// Bytes of a connection's task and sockets, and of what is too small for a charge.
+pub(crate) const CONNECTION_COST: usize = 16 << 10;
+/// Bytes that HTTP/2 adds to a connection, mostly for the two tables of HPACK.
+pub(crate) const TABLES_COST: usize = 12 << 10;
+/// Bytes of a stream of HTTP/2, without its path.
+pub(crate) const STREAM_COST: usize = 640;
+/// Connections that wait in a listener.
+pub(crate) const BACKLOG: u32 = 4096;
 /// Time that a closed connection waits for its peers to close too.
 pub(crate) const LINGER: Duration = Duration::from_secs(5);
 /// Idle time before TCP's first probe.

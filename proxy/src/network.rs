@@ -5,6 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
+use crate::limits::BACKLOG;
+
 /// A network in which the proxy runs.
 pub trait Network: Send + Sync + 'static {
     /// Waits for a client's connection. Cancel-safe.
@@ -44,7 +46,9 @@ impl Loopback {
     /// # Errors
     /// If no port is free.
     pub async fn listen(server: SocketAddr, ticket: Option<u32>) -> io::Result<(Self, SocketAddr)> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        let listener = socket.listen(BACKLOG)?;
         let address = listener.local_addr()?;
         let network = Self {
             listener,

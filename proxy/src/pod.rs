@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_requests::internal::{Report, Rules};
 
-use crate::limits::Limits;
+use crate::limits::{BACKLOG, Limits};
 use crate::network::{FirstLeg, Network};
 use crate::record::Collector;
 use crate::server::serve;
@@ -209,5 +209,4 @@ const COLLECTORS: (Ipv4Addr, Ipv6Addr) = (
     Ipv4Addr::new(169, 254, 77, 1),
     Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 0x77),
 );
-const BACKLOG: u32 = 4096;
 const PROBE_RETRY: Duration = Duration::from_millis(100);

@@ -31,15 +31,28 @@ pub(crate) struct Policy {
 impl Policy {
     /// Evaluates the newest rules. Returns the proxy's own reply unless they allow the request.
     pub(crate) async fn evaluate(&self, request: &Normal<'_>) -> Result<(), Reply> {
-        let mut verdict = self.verdict(request);
-        if verdict.is_none() {
-            // The flows of a new rule may arrive before its ConfigMap.
-            let mut tables = self.tables.clone();
-            let known = async { tables.wait_for(|it| it.has(self.ticket)).await.is_ok() };
-            let _ = tokio::time::timeout(self.patience, known).await;
-            verdict = self.verdict(request);
+        if !self.is_known() {
+            let _ = tokio::time::timeout(self.patience, self.known()).await;
         }
-        let reply = match verdict {
+        self.evaluate_now(request)
+    }
+
+    /// Returns whether the rules have the ticket. The flows of a new rule may arrive before them.
+    pub(crate) fn is_known(&self) -> bool {
+        self.tables.borrow().has(self.ticket)
+    }
+
+    /// Returns once the rules have the ticket.
+    pub(crate) async fn known(&self) {
+        let mut tables = self.tables.clone();
+        if tables.wait_for(|it| it.has(self.ticket)).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
+    /// Like [`Self::evaluate`], but does not wait for an unknown ticket.
+    pub(crate) fn evaluate_now(&self, request: &Normal<'_>) -> Result<(), Reply> {
+        let reply = match self.verdict(request) {
             Some(true) => return Ok(()),
             Some(false) => {
                 self.counter.denied(request);

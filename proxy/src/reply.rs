@@ -1,9 +1,6 @@
 //! The responses that the proxy writes itself, for both versions of HTTP.
 
-use bytes::Bytes;
-use http::header::{CONTENT_TYPE, LOCATION};
-use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::Full;
+use http::StatusCode;
 use weft_requests::internal::Refusal;
 
 /// A response of the proxy.
@@ -18,6 +15,7 @@ pub(crate) struct Reply {
 impl Reply {
     pub(crate) const DENIED: Self = Self::new(403, "Access denied");
     pub(crate) const UNKNOWN_TICKET: Self = Self::new(503, "The HTTP rules are not loaded yet");
+    pub(crate) const EXHAUSTED: Self = Self::new(503, "The proxy has no memory for the request");
     pub(crate) const MALFORMED: Self = Self::new(400, "The request is malformed");
     pub(crate) const TOO_SLOW: Self = Self::new(408, "The headers have taken too long");
     pub(crate) const TOO_OLD: Self = Self::new(426, "Use HTTP/1.1 or HTTP/2");
@@ -53,29 +51,30 @@ impl Reply {
         message
     }
 
-    /// Returns the response in HTTP/2. A gRPC client gets a status of gRPC.
-    pub(crate) fn to_http2<B>(&self, request: &Request<B>) -> Response<Full<Bytes>> {
-        let mut response = Response::new(Full::default());
-        let headers = response.headers_mut();
-        if is_grpc(request) {
+    /// Returns the headers and the body in HTTP/2, for a request with this `Content-Type`. A gRPC
+    /// client gets a status of gRPC.
+    pub(crate) fn to_http2(&self, content_type: &[u8]) -> (Vec<(&'static str, String)>, String) {
+        let subtype = content_type.strip_prefix(b"application/grpc");
+        if matches!(subtype, Some([] | [b'+' | b';', ..])) {
             let code = match self.status {
                 403 => PERMISSION_DENIED,
                 503 => UNAVAILABLE,
                 _ => INTERNAL,
             };
-            headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-            headers.insert("grpc-status", code.into());
-            headers.insert("grpc-message", HeaderValue::from_static(self.text));
-            return response;
+            let headers = vec![
+                (":status", "200".to_owned()),
+                ("content-type", "application/grpc".to_owned()),
+                ("grpc-status", code.to_string()),
+                ("grpc-message", self.text.to_owned()),
+            ];
+            return (headers, String::new());
         }
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
-        let location = self.location.as_ref().and_then(|it| it.parse().ok());
-        headers.extend(location.map(|value: HeaderValue| (LOCATION, value)));
-        *response.status_mut() = self.code();
-        if request.method() != Method::HEAD {
-            *response.body_mut() = Full::from(format!("{}\r\n", self.text));
-        }
-        response
+        let mut headers = vec![
+            (":status", self.status.to_string()),
+            ("content-type", "text/plain".to_owned()),
+        ];
+        headers.extend(self.location.clone().map(|it| ("location", it)));
+        (headers, format!("{}\r\n", self.text))
     }
 
     fn code(&self) -> StatusCode {
@@ -100,12 +99,6 @@ impl From<Refusal> for Reply {
 pub(crate) enum Persistence {
     KeepAlive,
     Close,
-}
-
-fn is_grpc<B>(request: &Request<B>) -> bool {
-    let kind = request.headers().get(CONTENT_TYPE);
-    let rest = kind.and_then(|it| it.as_bytes().strip_prefix(b"application/grpc"));
-    matches!(rest, Some([] | [b'+' | b';', ..]))
 }
 
 const PERMISSION_DENIED: u16 = 7;

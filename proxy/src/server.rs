@@ -3,7 +3,7 @@
 //! ```text
 //!   serve ─┬─ compiles the rules
 //!          ├─ reports the counts of requests
-//!          └─ accepts ─▶ a task for each connection ─▶ with HTTP/2, hyper's tasks for its streams
+//!          └─ accepts ─▶ a task for each connection
 //! ```
 //!
 //! The switch learns of a shutdown later than the proxy. So the proxy continues to accept, and
@@ -12,6 +12,7 @@
 use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -30,7 +31,8 @@ use weft_untrusted::Allowance;
 use crate::clients::Clients;
 use crate::http1::{self, Outcome};
 use crate::http2;
-use crate::limits::{KEEPALIVE, KEEPALIVE_INTERVAL, LINGER, Limits};
+use crate::limits::{KEEPALIVE, KEEPALIVE_INTERVAL, LINGER, Limits, SMALL_QUEUE, UNSENT_MAX};
+use crate::memory::Budget;
 use crate::network::{FirstLeg, Network};
 use crate::policy::{self, Policy};
 use crate::record::{Collector, Counter, Record};
@@ -49,12 +51,11 @@ pub async fn serve(
     let proxy = Arc::new(Proxy {
         network,
         tables,
+        budget: Budget::new(&limits),
         limits,
         stop,
         cut: CancellationToken::new(),
         clients: Clients::default(),
-        http2_clients: Clients::default(),
-        streams: Clients::default(),
         record: Record::default(),
         warnings: Mutex::new(Allowance::of_log_lines()),
     });
@@ -85,8 +86,7 @@ struct Proxy<N> {
     /// Cancelled at the deadline of the shutdown.
     cut: CancellationToken,
     clients: Clients,
-    http2_clients: Clients,
-    streams: Clients,
+    budget: Budget,
     record: Record,
     warnings: Mutex<Allowance>,
 }
@@ -159,9 +159,15 @@ impl<N: Network> Proxy<N> {
     }
 
     async fn relay(&self, first: &mut FirstLeg, ticket: u32) -> End {
+        let Ok(account) = self.budget.open(first.client.ip()) else {
+            return End::Reset;
+        };
+        if tune(&first.stream, SMALL_QUEUE).is_err() {
+            return End::Reset;
+        }
         let connected = timeout(
             self.limits.connect,
-            self.connect(first.client, first.server),
+            self.connect(first.client, first.server, account.queue),
         );
         let mut second = match connected.await.unwrap_or_else(|late| Err(late.into())) {
             Ok(second) => second,
@@ -170,12 +176,8 @@ impl<N: Network> Proxy<N> {
                 return End::Reset;
             }
         };
-        if tune(&first.stream).and(tune(&second)).is_err() {
-            return End::Reset;
-        }
         let session = Session {
-            client: first.client.ip(),
-            streams: self.streams.clone(),
+            account,
             policy: Policy {
                 tables: self.tables.clone(),
                 ticket,
@@ -189,36 +191,25 @@ impl<N: Network> Proxy<N> {
             limits: self.limits.clone(),
             stop: self.stop.child_token(),
         };
-        match http1::relay(&mut first.stream, &mut second, &session).await {
-            Outcome::Ended(End::Close) => {
-                tokio::join!(close(&mut first.stream), close(&mut second));
-                End::Close
-            }
-            Outcome::Ended(End::Reset) => {
-                reset(&second);
-                End::Reset
-            }
+        let end = match http1::relay(&mut first.stream, &mut second, &session).await {
+            Outcome::Ended(end) => end,
             Outcome::Http2(received) => {
-                let (client, most) = (first.client.ip(), self.limits.http2_per_client);
-                let Some(_admission) = self.http2_clients.admit(client, most) else {
-                    self.warn(
-                        "reset a connection: its client has too many of HTTP/2",
-                        client,
-                    );
-                    return End::Reset;
-                };
-                // Boxed, so that connections of HTTP/1.1 do not pay for its size.
-                let relayed = http2::relay(received, &mut first.stream, second, session);
-                let end = Box::pin(relayed).await;
-                if end == End::Close {
-                    close(&mut first.stream).await;
-                }
-                end
+                http2::relay(received, &mut first.stream, &mut second, &session).await
             }
+        };
+        match end {
+            End::Close => drop(tokio::join!(close(&mut first.stream), close(&mut second))),
+            End::Reset => reset(&second),
         }
+        end
     }
 
-    async fn connect(&self, client: SocketAddr, server: SocketAddr) -> io::Result<TcpStream> {
+    async fn connect(
+        &self,
+        client: SocketAddr,
+        server: SocketAddr,
+        queue: u32,
+    ) -> io::Result<TcpStream> {
         loop {
             let socket = self.network.socket(client).inspect_err(|error| {
                 self.warn(
@@ -226,6 +217,7 @@ impl<N: Network> Proxy<N> {
                     format_args!("{client}: {error}"),
                 );
             })?;
+            tune(&socket, queue)?;
             match socket.connect(server).await {
                 // The client has reused its port, and the previous second leg is still closing.
                 Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => sleep(RETRY).await,
@@ -242,10 +234,14 @@ impl<N: Network> Proxy<N> {
     }
 }
 
-fn tune(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
+/// Sets the options of a leg. `queue` is its `SO_RCVBUF`.
+fn tune(socket: &impl AsFd, queue: u32) -> io::Result<()> {
+    let socket = SockRef::from(socket);
+    socket.set_tcp_nodelay(true)?;
+    socket.set_recv_buffer_size(queue as usize)?;
+    socket.set_tcp_notsent_lowat(UNSENT_MAX)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE);
-    SockRef::from(stream).set_tcp_keepalive(&keepalive.with_interval(KEEPALIVE_INTERVAL))
+    socket.set_tcp_keepalive(&keepalive.with_interval(KEEPALIVE_INTERVAL))
 }
 
 /// Sends a FIN, and discards input until the peer's. Unread input would cause a reset, which can

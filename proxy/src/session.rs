@@ -1,19 +1,15 @@
 //! The state that both versions of HTTP need for one connection.
 
-use std::net::IpAddr;
-
 use tokio_util::sync::CancellationToken;
 
-use crate::clients::Clients;
 use crate::limits::Limits;
+use crate::memory::Account;
 use crate::policy::Policy;
 
 /// The rules and limits of one connection.
 #[derive(Debug)]
 pub(crate) struct Session {
-    pub(crate) client: IpAddr,
-    /// The open streams of all clients.
-    pub(crate) streams: Clients,
+    pub(crate) account: Account,
     pub(crate) policy: Policy,
     pub(crate) limits: Limits,
     /// Cancelled when the shutdown starts.

@@ -42,7 +42,7 @@ pub mod internal {
     pub use crate::chunks::{CHUNK_LINE_MAX, chunk_size};
     pub use crate::decision::{Decision, Request, RequestError, decide};
     pub use crate::entry::{Entry, EntryError, Header};
-    pub use crate::normal::{Field, Framing, Normal, content_length, normalise, tokens};
+    pub use crate::normal::{Field, Framing, Normal, content_length, is_token, normalise, tokens};
     pub use crate::record::Recorded;
     pub use crate::record::replay::{Replay, Share};
     pub use crate::record::report::{Report, Reported};

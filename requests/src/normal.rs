@@ -108,7 +108,8 @@ pub fn content_length(value: &[u8]) -> Option<u64> {
 }
 
 /// Returns whether a text can be the name of a header (RFC 9110 §5.6.2).
-pub(crate) fn is_token(text: &str) -> bool {
+#[must_use]
+pub fn is_token(text: &str) -> bool {
     let is_allowed = |it: char| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it);
     !text.is_empty() && text.chars().all(is_allowed)
 }

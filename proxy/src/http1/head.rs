@@ -25,7 +25,7 @@ pub(super) fn parse_request(head: &[u8]) -> Result<Normal<'_>, Reply> {
 }
 
 /// Writes a request's head from its normal form. No other byte of the client's head is forwarded.
-pub(super) fn push_request(request: &Normal<'_>, to: &mut Sink<WriteHalf<'_>>) {
+pub(super) fn push_request(request: &Normal<'_>, to: &mut Sink<'_, WriteHalf<'_>>) {
     let (method, target) = (request.method.as_bytes(), request.target.as_bytes());
     to.push(&[method, b" ", target, b" HTTP/1.1\r\n"]);
     request.fields.iter().for_each(|it| to.push_field(it));
@@ -90,12 +90,12 @@ impl<'a> Response<'a> {
         self.has("upgrade", "websocket")
     }
 
-    pub(super) fn push(&self, to: &mut Sink<WriteHalf<'_>>) {
+    pub(super) fn push(&self, to: &mut Sink<'_, WriteHalf<'_>>) {
         to.push(&[self.head]);
     }
 
     /// Writes the head with `Connection: close`.
-    pub(super) fn push_as_last(&self, to: &mut Sink<WriteHalf<'_>>) {
+    pub(super) fn push_as_last(&self, to: &mut Sink<'_, WriteHalf<'_>>) {
         let status_line = self.head.split_inclusive(|byte| *byte == b'\n').next();
         to.push(status_line.as_slice());
         let is_kept = |field: &&Field<'_>| !field.is("connection") && !field.is("keep-alive");

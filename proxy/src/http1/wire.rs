@@ -2,52 +2,20 @@
 //!
 //! Invariant: a buffer holds at most one head and one read. A slow receiver slows the sender.
 
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
-use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::tcp::ReadHalf;
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use weft_requests::internal::{CHUNK_LINE_MAX, Field, Framing, chunk_size};
 
-use crate::limits::HEAD_MAX;
+use crate::limits::{HEAD_MAX, SMALL_BUFFER};
+use crate::memory::Account;
+use crate::source::{Fault, Source};
 
-/// Why a message was not transferred.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
-    /// The sender has closed its direction.
-    Closed,
-    /// The sender has reset the connection, or has disappeared.
-    Broken,
-    /// The receiver accepts no more data.
-    Unwritable,
-    Malformed,
-    TooLarge,
-    TooSlow,
-}
-
-/// The bytes from one peer.
-pub(super) struct Source<'a> {
-    pub(super) stream: ReadHalf<'a>,
-    /// Bytes that were read and not used yet.
-    pub(super) buffer: BytesMut,
-}
-
-impl<'a> Source<'a> {
-    pub(super) fn new(stream: ReadHalf<'a>) -> Self {
-        let buffer = BytesMut::new();
-        Self { stream, buffer }
-    }
-
-    /// Reads once, with room for at least `room` bytes. Cancel-safe.
-    pub(super) async fn fill(&mut self, room: usize) -> Result<(), Fault> {
-        self.buffer.reserve(room);
-        match self.stream.read_buf(&mut self.buffer).await {
-            Ok(0) => Err(Fault::Closed),
-            Ok(_) => Ok(()),
-            Err(_) => Err(Fault::Broken),
-        }
-    }
-
+impl Source<'_> {
     /// Waits for the first byte of a message, and skips empty lines before it. Cancel-safe.
     pub(super) async fn start(&mut self) -> Result<(), Fault> {
         loop {
@@ -56,12 +24,12 @@ impl<'a> Source<'a> {
             if !self.buffer.is_empty() {
                 return Ok(());
             }
-            self.fill(SMALL_READ).await?;
+            self.fill().await?;
         }
     }
 
     /// Reads a head with its empty line, after [`Self::start`]. `patience` limits the time.
-    pub(super) async fn head(&mut self, patience: Duration) -> Result<BytesMut, Fault> {
+    pub(super) async fn head(&mut self, patience: Duration) -> Result<Vec<u8>, Fault> {
         // Other protocols, such as TLS, may never send an empty line.
         if !self.buffer.first().is_some_and(u8::is_ascii_alphabetic) {
             return Err(Fault::Malformed);
@@ -71,7 +39,7 @@ impl<'a> Source<'a> {
             let rest = async {
                 while end.is_none() && self.buffer.len() < HEAD_MAX.into() {
                     let searched = self.buffer.len().saturating_sub(2);
-                    self.fill(SMALL_READ).await?;
+                    self.fill().await?;
                     end = head_end(&self.buffer, searched);
                 }
                 Ok(())
@@ -80,7 +48,7 @@ impl<'a> Source<'a> {
             read.unwrap_or(Err(Fault::TooSlow))?;
         }
         let end = end.filter(|end| *end <= HEAD_MAX.into());
-        Ok(self.buffer.split_to(end.ok_or(Fault::TooLarge)?))
+        Ok(self.buffer.split_to(end.ok_or(Fault::TooLarge)?).to_vec())
     }
 }
 
@@ -97,15 +65,20 @@ fn head_end(bytes: &[u8], start: usize) -> Option<usize> {
 }
 
 /// The bytes for one peer. They are collected, so that a small message needs one system call.
-pub(super) struct Sink<W> {
+pub(super) struct Sink<'a, W> {
     pub(super) stream: W,
     buffer: Vec<u8>,
+    account: &'a Account,
 }
 
-impl<W: AsyncWrite + Unpin> Sink<W> {
-    pub(super) fn new(stream: W) -> Self {
+impl<'a, W: AsyncWrite + Unpin> Sink<'a, W> {
+    pub(super) fn new(stream: W, account: &'a Account) -> Self {
         let buffer = Vec::new();
-        Self { stream, buffer }
+        Self {
+            stream,
+            buffer,
+            account,
+        }
     }
 
     pub(super) fn push(&mut self, parts: &[&[u8]]) {
@@ -119,8 +92,25 @@ impl<W: AsyncWrite + Unpin> Sink<W> {
     }
 
     pub(super) async fn flush(&mut self) -> Result<(), Fault> {
-        let written = self.stream.write_all(&self.buffer).await;
+        let written = {
+            let mut write = pin!(self.stream.write_all(&self.buffer));
+            match poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await {
+                Poll::Ready(written) => written,
+                Poll::Pending => {
+                    let mut stall = self.account.charge();
+                    stall.set(
+                        self.account
+                            .stall_cost()
+                            .saturating_add(self.buffer.capacity()),
+                    )?;
+                    write.await
+                }
+            }
+        };
         self.buffer.clear();
+        if self.buffer.capacity() > SMALL_BUFFER / 2 {
+            self.buffer = Vec::new();
+        }
         written.map_err(|_| Fault::Unwritable)
     }
 }
@@ -136,7 +126,7 @@ pub(super) enum Trailers {
 /// Copies one body. It writes all that it has before it waits for more.
 pub(super) struct Transfer<'t, 'a, W> {
     pub(super) from: &'t mut Source<'a>,
-    pub(super) to: &'t mut Sink<W>,
+    pub(super) to: &'t mut Sink<'a, W>,
 }
 
 impl<W: AsyncWrite + Unpin> Transfer<'_, '_, W> {
@@ -234,11 +224,6 @@ impl<W: AsyncWrite + Unpin> Transfer<'_, '_, W> {
 
     async fn fill(&mut self) -> Result<(), Fault> {
         self.to.flush().await?;
-        self.from.fill(LARGE_READ).await
+        self.from.fill().await
     }
 }
-
-/// Bytes to read for a head. Most connections never need a larger buffer.
-pub(super) const SMALL_READ: usize = 4 << 10;
-/// Bytes to read for a body.
-const LARGE_READ: usize = 32 << 10;

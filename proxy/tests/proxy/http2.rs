@@ -10,7 +10,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use weft_proxy::internal::Limits;
 
-use crate::rig::{Rig, TICKET, patient, within};
+use crate::record::Controller;
+use crate::rig::{Rig, SOON, TICKET, allowing, patient, within};
 
 type Stream = (Request<RecvStream>, SendResponse<Bytes>);
 
@@ -202,37 +203,124 @@ async fn when_the_proxy_or_the_server_leaves_open_streams_finish_and_further_one
 }
 
 #[tokio::test]
-async fn a_client_has_a_lower_limit_for_connections_of_http2() {
+async fn the_memory_for_streams_spans_the_connections_of_a_client() {
     let limits = Limits {
-        http2_per_client: 1,
-        ..patient()
-    };
-    let rig = Rig::with(limits, Some(TICKET)).await;
-    let mut pair = Pair::new(&rig).await;
-    let response = pair.send(post("/public"));
-    finish(pair.accept().await, response).await;
-    let (mut client, _server) = rig.connect().await;
-    client.send("PRI * HTTP/2.0||SM||").await;
-    client.expect_reset().await;
-}
-
-#[tokio::test]
-async fn the_limit_for_streams_spans_the_connections_of_a_client() {
-    let limits = Limits {
-        streams_per_client: 1,
+        memory_per_client: 112 << 10,
         ..patient()
     };
     let rig = Rig::with(limits, Some(TICKET)).await;
     let (mut one, mut other) = (Pair::new(&rig).await, Pair::new(&rig).await);
-    let response = one.send(post("/public"));
-    let (_request, mut respond) = one.accept().await;
-    let mut download = respond.send_response(Response::new(()), false).unwrap();
-    let mut response = within(response).await.unwrap();
-    let error = within(other.send(post("/public"))).await.unwrap_err();
+    let path = format!("/public/{}", "a".repeat(2000));
+    let mut open = Vec::new();
+    let error = loop {
+        let mut response = one.send(post(&path));
+        tokio::select! {
+            refused = &mut response => break refused.unwrap_err(),
+            stream = one.accept() => open.push((stream, response)),
+        }
+    };
+    assert_eq!(error.reason(), Some(Reason::REFUSED_STREAM));
+    assert!((10..=20).contains(&open.len()), "{}", open.len());
+    let error = within(other.send(post(&path))).await.unwrap_err();
     assert_eq!(error.reason(), Some(Reason::REFUSED_STREAM));
 
-    download.send_data("end".into(), true).unwrap();
-    data(response.body_mut()).await;
-    let response = other.send(post("/public"));
+    for (stream, response) in open {
+        finish(stream, response).await;
+    }
+    let response = other.send(post(&path));
     finish(other.accept().await, response).await;
+}
+
+#[tokio::test]
+async fn headers_pass_unchanged_while_the_tables_of_both_peers_turn_over() {
+    let mut pair = Pair::new(&Rig::new().await).await;
+    let bytes = Vec::from_iter((b'!'..=b'~').chain(128..=255).chain(*b" \ta"));
+    for round in 0..300 {
+        let mut headers = HeaderMap::new();
+        for (name, length) in [("cookie", round), ("x-a", 7), ("via", round % 9 * 90)] {
+            let value = [b"v", &bytes.repeat(4)[round % 5..][..length], b"v"].concat();
+            headers.append(name, value.try_into().unwrap());
+        }
+        if round % 100 == 0 {
+            headers.append("x-large", "a".repeat(50_000).parse().unwrap());
+        }
+        let [mut denied, mut allowed] = ["/secret", "/public"].map(post);
+        for request in [&mut denied, &mut allowed] {
+            request.headers_mut().unwrap().clone_from(&headers);
+        }
+        assert_eq!(within(pair.send(denied)).await.unwrap().status(), 403);
+        let response = pair.send(allowed);
+        let (request, mut respond) = pair.accept().await;
+        assert_eq!(request.headers(), &headers);
+        respond.send_response(with(&headers), true).unwrap();
+        assert_eq!(within(response).await.unwrap().headers(), &headers);
+    }
+}
+
+fn with(headers: &HeaderMap) -> Response<()> {
+    let mut response = Response::new(());
+    response.headers_mut().clone_from(headers);
+    response
+}
+
+#[tokio::test]
+async fn denials_and_their_bodies_leave_the_windows_of_both_peers_intact() {
+    let mut pair = Pair::new(&Rig::new().await).await;
+    for _ in 0..20 {
+        let (denied, mut upload) = pair.open(post("/secret"));
+        upload.send_data(vec![0; 10_000].into(), true).unwrap();
+        assert_eq!(within(denied).await.unwrap().status(), 403);
+    }
+    let (response, mut upload) = pair.open(post("/public"));
+    let length = 1 << 20;
+    upload.send_data(vec![0; length].into(), true).unwrap();
+    let (mut request, mut respond) = pair.accept().await;
+    let mut download = respond.send_response(Response::new(()), false).unwrap();
+    download.send_data(vec![0; length].into(), true).unwrap();
+    let mut response = within(response).await.unwrap();
+    for body in [request.body_mut(), response.body_mut()] {
+        let mut left = length;
+        while left > 0 {
+            let length = data(body).await.len();
+            body.flow_control().release_capacity(length).unwrap();
+            left -= length;
+        }
+    }
+}
+
+#[tokio::test]
+async fn streams_with_an_unknown_ticket_wait_for_its_rules_and_then_get_503() {
+    let rig = Rig::with(patient(), Some(TICKET + 1)).await;
+    let mut pair = Pair::new(&rig).await;
+    let response = pair.send(post("/public"));
+    // The proxy handles the earlier connection first.
+    let _later = Pair::new(&rig).await;
+    rig.rules.send_replace(Some(allowing(TICKET + 1, "")));
+    finish(pair.accept().await, response).await;
+
+    let limits = Limits {
+        unknown_ticket: SOON,
+        ..patient()
+    };
+    let mut pair = Pair::new(&Rig::with(limits, Some(TICKET + 1)).await).await;
+    for response in [(); 3].map(|()| pair.send(post("/public"))) {
+        assert_eq!(within(response).await.unwrap().status(), 503);
+    }
+}
+
+#[tokio::test]
+async fn a_stream_is_recorded_with_its_final_status() {
+    let (controller, rig) = Controller::with_proxy().await;
+    let mut pair = Pair::new(&rig).await;
+    let response = pair.send(post("/public/7?a"));
+    let mut stream = pair.accept().await;
+    let interim = Response::builder().status(103).body(()).unwrap();
+    stream.1.send_informational(interim).unwrap();
+    finish(stream, response).await;
+    within(pair.send(post("/secret"))).await.unwrap();
+    let expected = [
+        "POST api/public/{number}? 200",
+        "POST api/secret 403 denied",
+    ];
+    assert_eq!(controller.requests(2).await, expected);
 }
