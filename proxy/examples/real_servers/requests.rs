@@ -1,4 +1,5 @@
-//! Draws the bytes of one connection: mostly valid requests with unusual parts, and then mutations.
+//! Draws the bytes of one connection of HTTP/1.1: mostly valid requests with unusual parts, and
+//! then mutations.
 //!
 //! A body often holds a denied request, which a server serves if it finds another end of the body.
 
@@ -8,7 +9,13 @@ use rand::{RngExt as _, rngs::StdRng};
 pub(crate) fn draw(random: &mut StdRng, case: u64) -> Vec<u8> {
     let count = random.random_range(1..=3);
     let mut bytes = String::from_iter((0..count).map(|_| request(random, case))).into_bytes();
-    while random.random_bool(0.4) {
+    mutate(random, &mut bytes);
+    bytes
+}
+
+/// Changes no byte in most cases, and otherwise a few.
+pub(crate) fn mutate(random: &mut StdRng, bytes: &mut Vec<u8>) {
+    while !bytes.is_empty() && random.random_bool(0.4) {
         let at = random.random_range(0..bytes.len());
         let byte = *b"\r\n\0\t :;,%./\\0a\x0b\x7f\xff"
             .choose(random)
@@ -20,7 +27,6 @@ pub(crate) fn draw(random: &mut StdRng, case: u64) -> Vec<u8> {
             _ => drop(bytes.remove(at)),
         }
     }
-    bytes
 }
 
 fn request(random: &mut StdRng, case: u64) -> String {
@@ -30,8 +36,7 @@ fn request(random: &mut StdRng, case: u64) -> String {
             "POST", "GET", "PUT", "get", "HEAD", "CONNECT", "PRI", "GET\t",
         ],
     );
-    let start = usually(random, STARTS);
-    let path = String::from_iter((0..random.random_range(0..7)).map(|_| any(random, PATH_PARTS)));
+    let target = target(random);
     let version = usually(
         random,
         &["HTTP/1.1", "HTTP/1.0", "HTTP/1.2", "HTTP/2.0", ""],
@@ -39,22 +44,28 @@ fn request(random: &mut StdRng, case: u64) -> String {
     let (host, header) = (usually(random, HOSTS), usually(random, HEADERS));
     let hidden = format!("GET /secret HTTP/1.1\r\nHost: api\r\nX-Case: {case}\r\n\r\n");
     let (framing, body) = any(random, BODIES).split_once("||").unwrap_or_default();
-    format!("{method} {start}{path} {version}|{host}|X-Case: {case}{header}{framing}||{body}")
+    format!("{method} {target} {version}|{host}|X-Case: {case}{header}{framing}||{body}")
         .replace("LENGTH", &hidden.len().to_string())
         .replace("SIZE", &format!("{:x}", hidden.len()))
         .replace("HIDDEN", &hidden)
         .replace('|', usually(random, &["\r\n", "\n"]))
 }
 
+pub(crate) fn target(random: &mut StdRng) -> String {
+    let start = usually(random, STARTS);
+    let path = String::from_iter((0..random.random_range(0..7)).map(|_| any(random, PATH_PARTS)));
+    format!("{start}{path}")
+}
+
 /// Returns the first item in most cases.
-fn usually(random: &mut StdRng, items: &[&'static str]) -> &'static str {
+pub(crate) fn usually<T: Copy>(random: &mut StdRng, items: &[T]) -> T {
     match random.random_bool(0.8) {
         true => items[0],
         false => any(random, items),
     }
 }
 
-fn any(random: &mut StdRng, items: &[&'static str]) -> &'static str {
+pub(crate) fn any<T: Copy>(random: &mut StdRng, items: &[T]) -> T {
     items[random.random_range(0..items.len())]
 }
 

@@ -1,14 +1,20 @@
-// Logs each request that it serves, in the format that main.rs describes.
+// Logs each request that it serves, in the format that main.rs describes. Needs Go 1.24.
 package main
 
 import (
 	"fmt"
+	"io"
+	"log"
 	"net/http"
 	"path"
 )
 
 func main() {
-	panic(http.ListenAndServe("127.0.0.1:PORT", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	server := http.Server{Addr: "127.0.0.1:PORT", Protocols: new(http.Protocols), ErrorLog: log.New(io.Discard, "", 0)}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2("OPTION" == "http2")
+	server.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		fmt.Printf("%s %s %s %q %s\n", r.Method, r.Host, r.RequestURI, path.Clean(r.URL.Path), r.Header.Get("X-Case"))
-	})))
+	})
+	panic(server.ListenAndServe())
 }

@@ -1,9 +1,10 @@
 // Logs each request that it serves, in the format that main.rs describes.
-require("http").createServer((request, response) => {
+require("OPTION" || "http").createServer((request, response) => {
   let resolved = "invalid";
   try {
     resolved = new URL(request.url, "http://base").pathname;
   } catch {}
-  console.log(`${request.method} ${request.headers.host} ${request.url} "${resolved}" ${request.headers["x-case"]}`);
+  const hosts = [request.headers[":authority"], request.headers.host].filter((it) => it !== undefined);
+  console.log(`${request.method} ${hosts} ${request.url} "${resolved}" ${request.headers["x-case"]}`);
   response.end();
 }).listen(PORT, "127.0.0.1");
