@@ -28,6 +28,11 @@ pub(super) async fn many_random_http_rules_filter_requests_as_the_model_predicts
     run(24).await
 }
 
+/// The reason why these cases need the kernel datapath. The failed assertion is in
+/// `conn_update_state` of `lib/conntrack.c`.
+pub(super) const ABORTS: &str =
+    "the userspace connection tracking of Open vSwitch 3.1.0 can abort under these requests";
+
 /// A request from one pod to the TCP port 80 of another.
 struct Attempt<'a> {
     from: &'a Pod,
