@@ -1,5 +1,8 @@
 //! Examples of RFC 7541, and invalid blocks. The proxy's tests compare HPACK with the crate h2.
 
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+
 use super::*;
 
 fn decode(decoder: &mut Decoder, hex: &str) -> Option<String> {
@@ -71,4 +74,25 @@ fn an_encoded_header_is_decoded_to_itself_and_leaves_the_table_empty() {
         }
     }
     assert!(decoder.entries.is_empty());
+}
+
+#[test]
+fn any_block_is_refused_or_decoded_to_headers_that_survive_a_round_trip() {
+    let (mut random, mut decoded) = (StdRng::seed_from_u64(1), 0);
+    let mut decoder = Decoder::new();
+    for _ in 0..100_000 {
+        // Small indexes and lengths make valid blocks likely.
+        let byte = |_| random.random::<u8>() & *[0xff, 0xc3, 0x03].choose(&mut random).unwrap();
+        let block = Vec::from_iter((0..8).map(byte));
+        let Some(list) = decoder.decode(&block) else {
+            decoder = Decoder::new();
+            continue;
+        };
+        let mut encoded = Vec::new();
+        list.iter().for_each(|it| it.encode(&mut encoded));
+        let again = Decoder::new().decode(&encoded).unwrap();
+        assert!(again.iter().eq(list.iter()), "{block:02x?}");
+        decoded += 1;
+    }
+    assert!(decoded > 1000, "only {decoded} blocks were valid");
 }
