@@ -4,7 +4,7 @@ use weft_requests::internal::{
     Field, Refusal, Report, Requests, Rules, Table, chunk_size, normalise,
 };
 
-/// Reads the bytes as the line before a chunk, as a report, as a document of rules, and as a request.
+/// Reads the bytes as the line before a chunk, a report, a document of rules, and a request.
 pub fn check(data: &[u8]) {
     let _ = chunk_size(data);
     if let Some(report) = Report::decode(data) {

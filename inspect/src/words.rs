@@ -34,6 +34,14 @@ pub fn duration(milliseconds: u64) -> String {
     }
 }
 
+/// The time since a recorded event. Switches do not know it to the millisecond.
+pub(crate) fn age(last_ms: u64, now_ms: u64) -> String {
+    match now_ms.saturating_sub(last_ms) {
+        age @ 0..2_000 => format!("{} s", age / 1000),
+        age => duration(age),
+    }
+}
+
 /// The time of day in UTC, as the log has it.
 pub(crate) fn time_of_day(epoch_ms: u64) -> String {
     let seconds = epoch_ms / 1000;

@@ -182,8 +182,8 @@ impl<'a> Recorded<'a> {
         lines.collect()
     }
 
-    /// Returns the lines that meet HTTP rules after the change, each with the rules of all its pairs
-    /// that stay open.
+    /// Returns the lines that meet HTTP rules after the change, each with the rules of all its
+    /// pairs that stay open.
     pub(crate) fn proxied(
         &self,
         situations: &mut Situations<'_>,

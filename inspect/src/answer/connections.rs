@@ -16,7 +16,7 @@ use super::{Answer, json_line};
 use crate::connections::{ANY, Connection, Connections, Coverage, End, EndKind, News, Verdict};
 use crate::document::{Block, Finding, Level};
 use crate::facts::Facts;
-use crate::words::{count, duration, grouped, list, time_of_day, whole_list};
+use crate::words::{age, count, duration, grouped, list, time_of_day, whole_list};
 
 /// Returns the connections in the merged snapshots of all replicas.
 ///
@@ -277,14 +277,6 @@ pub(crate) fn verdict_text(line: &Connection) -> String {
         text += &format!("; {policy} would deny");
     }
     text
-}
-
-/// The time since the last connection. Switches do not know it to the millisecond.
-pub(crate) fn age(last_ms: u64, now_ms: u64) -> String {
-    match now_ms.saturating_sub(last_ms) {
-        age @ 0..2_000 => format!("{} s", age / 1000),
-        age => duration(age),
-    }
 }
 
 const DAY_MS: u64 = 86_400_000;

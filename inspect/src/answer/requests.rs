@@ -1,9 +1,8 @@
 //! `weft connections --requests`: the table of requests, below that of their connections.
 
-use super::connections::age;
 use crate::connections::Connections;
 use crate::document::{Block, Finding, Level};
-use crate::words::{count, grouped};
+use crate::words::{age, count, grouped};
 
 pub(super) fn blocks(all: &Connections) -> Vec<Block> {
     let (mut rows, mut denied) = (Vec::new(), 0);

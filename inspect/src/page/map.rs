@@ -21,10 +21,10 @@ use maud::{Markup, html};
 use super::parts::{headline, mark, text, title, url};
 use super::{Content, Controllers, Request};
 use crate::Query;
-use crate::answer::connections::{age, connections_of, verdict_text};
+use crate::answer::connections::{connections_of, verdict_text};
 use crate::connections::{Connection, Detail, End, EndKind, Selection, Verdict};
 use crate::document::Level;
-use crate::words::{count, grouped, list};
+use crate::words::{age, count, grouped, list};
 use graph::{Arrow, Graph, Roles};
 use layout::Layout;
 

@@ -29,7 +29,8 @@ pub struct HttpRule {
     pub peers: BTreeSet<(String, Selector)>,
     /// The port.
     pub port: u16,
-    /// Must not be empty, because the rule would then allow all. Only methods and paths are written.
+    /// Must not be empty, because the rule would then allow all. Only methods and paths are
+    /// written.
     pub entries: Vec<Entry>,
 }
 

@@ -15,10 +15,10 @@ use weft_untrusted::printable;
 use super::View;
 use super::graph::{Arrow, Card, Graph, Row, title_of};
 use super::layout::{HEAD, Layout, Point, ROW, WIDTH, height, row_middle};
-use crate::answer::connections::{age, verdict_text};
+use crate::answer::connections::verdict_text;
 use crate::connections::{Connection, EndKind, Verdict};
 use crate::page::parts::text;
-use crate::words::grouped;
+use crate::words::{age, grouped};
 
 pub(super) fn svg(graph: &Graph<'_>, layout: &Layout, view: &View<'_>, now_ms: u64) -> Markup {
     let (width, height) = layout.size;
