@@ -152,7 +152,13 @@ fn follow(file: &Path, owns_folder: bool, compiled: &mut BTreeSet<PathBuf>) {
             continue;
         };
         if let Some(named) = path_attribute.take() {
-            let target = beside.join(named);
+            let mut target = beside.clone();
+            for part in named.split('/') {
+                match part {
+                    ".." => _ = target.pop(),
+                    _ => target.push(part),
+                }
+            }
             let owns = target.file_name().is_some_and(|name| name == "mod.rs");
             follow(&target, owns, compiled);
             continue;
