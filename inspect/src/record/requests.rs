@@ -82,7 +82,8 @@ impl AllRequests {
         });
         pair.first_ms = pair.first_ms.min(first_ms);
         pair.last_ms = pair.last_ms.max(line.last_ms);
-        let requests = &mut pair.proxies[usize::from(is_egress)];
+        let [ingress, egress] = &mut pair.proxies;
+        let requests = if is_egress { egress } else { ingress };
         let before = requests.len();
         requests.add(line, true);
         self.lines = self.lines + requests.len() - before;
