@@ -46,7 +46,7 @@ pub mod internal {
     pub use crate::record::Recorded;
     pub use crate::record::replay::{Replay, Share};
     pub use crate::record::report::{Report, Reported};
-    pub use crate::record::shape::path_pattern;
+    pub use crate::record::shape::{is_folded, path_pattern};
     pub use crate::record::tree::Requests;
     pub use crate::rules::{Rule, Rules, RulesError};
     pub use crate::table::Table;

@@ -14,7 +14,7 @@ use regex_automata::util::primitives::StateID;
 use regex_automata::util::{start, syntax};
 
 use super::Recorded;
-use super::shape::{self, ANY, LONG, NUMBER, REST, UUID, UUID_FORM};
+use super::shape::{self, ANY, ID, NUMBER, REST, UUID, UUID_FORM};
 use crate::entry::Entry;
 use crate::pattern::anchored;
 
@@ -136,7 +136,7 @@ impl Walk<'_> {
         let within = |it: u8| !b"/?#".contains(&it);
         match segment {
             NUMBER => self.once(digit).repeat(digit),
-            LONG | ANY => self.once(within).repeat(within),
+            ID | ANY => self.once(within).repeat(within),
             REST => self.repeat(|it| it == b'/' || within(it)),
             UUID => UUID_FORM.bytes().for_each(|form| match form {
                 b'-' => self.text("-"),

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `{number}` | a segment of digits |
 //! | `{uuid}` | a UUID with hyphens |
-//! | `{long}` | a segment of more than 48 bytes, which may be a secret |
+//! | `{id}` | a segment that may be a key or a secret: see `is_id` |
 //! | `{any}` | a segment or a host that has had more than 16 values |
 //! | `{rest}` | all that follows 12 segments or 256 bytes |
 
@@ -21,15 +21,24 @@ pub(super) fn segments(path: &str) -> impl Iterator<Item = &str> {
 }
 
 fn generalised(segment: &str) -> &str {
-    if segment.len() > SEGMENT_MAX {
-        LONG
-    } else if !segment.is_empty() && segment.bytes().all(|it| it.is_ascii_digit()) {
+    if !segment.is_empty() && segment.bytes().all(|it| it.is_ascii_digit()) {
         NUMBER
     } else if is_uuid(segment) {
         UUID
+    } else if is_id(segment) {
+        ID
     } else {
         segment
     }
+}
+
+/// Returns whether a segment has more than 48 bytes, has a parameter such as `;jsessionid=…`, or
+/// has at least 16 letters and digits, of which four are digits.
+fn is_id(segment: &str) -> bool {
+    let is_key = segment.len() >= 16
+        && segment.bytes().all(|it| it.is_ascii_alphanumeric())
+        && segment.bytes().filter(u8::is_ascii_digit).count() >= 4;
+    is_key || segment.len() > SEGMENT_MAX || segment.contains(';')
 }
 
 fn is_uuid(segment: &str) -> bool {
@@ -39,6 +48,12 @@ fn is_uuid(segment: &str) -> bool {
             b'-' => byte == b'-',
             _ => byte.is_ascii_hexdigit(),
         })
+}
+
+/// Returns whether a recorded path stands for paths with any names in one place.
+#[must_use]
+pub fn is_folded(path: &str) -> bool {
+    segments(path).any(|it| [ANY, REST].contains(&it))
 }
 
 /// Returns the pattern that matches a recorded path with any query, such as
@@ -51,7 +66,7 @@ pub fn path_pattern(path: &str) -> String {
         match segment {
             NUMBER => pattern.push_str("[0-9]+"),
             UUID => pattern.push_str("[-0-9a-fA-F]{36}"),
-            LONG | ANY => pattern.push_str("[^/?]+"),
+            ID | ANY => pattern.push_str("[^/?]+"),
             REST => return pattern + ".*",
             // `regex::escape` also escapes `-`, `&`, `~` and `#`, which only clutters a path.
             _ => segment.chars().for_each(|character| {
@@ -65,7 +80,7 @@ pub fn path_pattern(path: &str) -> String {
 
 pub(super) const NUMBER: &str = "{number}";
 pub(super) const UUID: &str = "{uuid}";
-pub(super) const LONG: &str = "{long}";
+pub(super) const ID: &str = "{id}";
 pub(super) const ANY: &str = "{any}";
 pub(super) const REST: &str = "{rest}";
 /// `x` is a hexadecimal digit.

@@ -41,9 +41,11 @@ fn a_recorded_path_has_placeholders_and_no_query() {
         ("/", "/"),
         ("/orders/7/?token=secret", "/orders/{number}/"),
         ("/v2/123e4567-e89b-12d3-A456-426614174000", "/v2/{uuid}"),
+        (&format!("/reset/{}/now", "k".repeat(49)), "/reset/{id}/now"),
+        ("/65a1f0c2e4b0d93f7c8a1b2e/a;session=x", "/{id}/{id}"),
         (
-            &format!("/reset/{}/now", "k".repeat(49)),
-            "/reset/{long}/now",
+            "/v1beta1/ListOauth2Providers",
+            "/v1beta1/ListOauth2Providers",
         ),
         ("/{any}", "/%7Bany%7D"),
         (&"/a".repeat(4000), &("/a".repeat(12) + "/{rest}")),
