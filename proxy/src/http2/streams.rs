@@ -20,7 +20,7 @@ use super::frame::{
     ACK, Code, DATA, END_STREAM, Frame, GOAWAY, NUMBER_MAX, PING, RST_STREAM, SETTINGS,
     WINDOW_UPDATE, number,
 };
-use super::hpack::Header;
+use super::hpack::{Header, List};
 use super::leg::{Head, Input, Leg};
 use super::request::{Request, are_trailers};
 use crate::limits::{HEAD_MAX, STREAM_COST, STREAMS_MAX};
@@ -300,7 +300,7 @@ impl<'a> Streams<'a> {
         if let Some(status @ 200..) = status
             && let Some(mut line) = stream.line.take()
         {
-            line.status = status;
+            line.status = failed_call(&head.list).unwrap_or(status);
             self.session.policy.counter.add(&line.borrowed());
         }
         let headers = head.list.iter();
@@ -323,6 +323,19 @@ impl<'a> Streams<'a> {
     fn remove(&mut self, id: u32) -> bool {
         let removed = self.open.remove(&id);
         removed.map(|it| self.charge.release(it.cost)).is_some()
+    }
+}
+
+/// Returns the status to record for a call of gRPC that has failed without a message. Its response
+/// has the status 200. A call that fails later has been served, and counts at its start.
+fn failed_call(list: &List) -> Option<u16> {
+    match list.get("grpc-status")? {
+        b"0" => None,
+        // PERMISSION_DENIED, which is also the other proxy's denial.
+        b"7" => Some(403),
+        // NOT_FOUND and UNIMPLEMENTED
+        b"5" | b"12" => Some(404),
+        _ => Some(500),
     }
 }
 

@@ -318,9 +318,15 @@ async fn a_stream_is_recorded_with_its_final_status() {
     stream.1.send_informational(interim).unwrap();
     finish(stream, response).await;
     within(pair.send(post("/secret"))).await.unwrap();
+    let response = pair.send(post("/public/denied"));
+    let denial = Response::builder().header("grpc-status", 7).body(());
+    let mut stream = pair.accept().await;
+    stream.1.send_response(denial.unwrap(), true).unwrap();
+    within(response).await.unwrap();
     let expected = [
+        "POST api/public/denied 403",
         "POST api/public/{number}? 200",
         "POST api/secret 403 denied",
     ];
-    assert_eq!(controller.requests(2).await, expected);
+    assert_eq!(controller.requests(3).await, expected);
 }
