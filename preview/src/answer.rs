@@ -171,7 +171,7 @@ impl<'a> Preview<'a> {
                 gap.extend(replayed.gap(record));
                 let omissions = (recorded.unmatched, gap, has_doubts);
                 add_recorded(&mut report, &mut facts, coverage, broken, omissions);
-                replayed.add_kept(&mut report, coverage.now_ms);
+                replayed.add_unbroken(&mut report, coverage.now_ms);
                 add_age(&mut report, coverage);
                 add_replies(&mut report, gaps.replies(&lines, &record.connections));
             }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 use weft_inspect::internal::connections::{Connection, Connections, Requested};
-use weft_inspect::internal::{Report, count, duration, rules_of};
+use weft_inspect::internal::{Report, count, duration, list, rules_of};
 use weft_requests::internal::{Entry, Recorded, Replay, Share};
 
 use crate::recorded::{Broken, name};
@@ -24,6 +24,8 @@ pub(crate) struct Replayed {
     pub(crate) broken: Vec<Broken>,
     /// Number of lines that keep working.
     kept: usize,
+    /// The requests that the server has refused, and that the proxy may deny instead.
+    failed: BTreeSet<String>,
     /// The latest time at which the record of a replayed pair began.
     since_ms: Option<u64>,
 }
@@ -91,6 +93,10 @@ impl Replayed {
             };
             let is_certain = (effects.iter()).all(|it| it.is_some_and(|it| it.0 == Share::None));
             let request = format!("{} {}", line.method, line.path);
+            if !line.has_succeeded() {
+                self.failed.insert(request);
+                continue;
+            }
             let sum: &mut (u64, u64) = sums.entry((request, *rule, is_certain)).or_default();
             *sum = (sum.0.saturating_add(line.count), sum.1.max(line.last_ms));
         }
@@ -116,8 +122,15 @@ impl Replayed {
         has_lost.then(|| "The record lacks some HTTP requests.".to_owned())
     }
 
-    /// Adds the number of lines that keep working, with the period of their record.
-    pub(crate) fn add_kept(&self, report: &mut Report, now_ms: u64) {
+    /// Adds the failed requests that get another status, and the number of lines that keep working.
+    pub(crate) fn add_unbroken(&self, report: &mut Report, now_ms: u64) {
+        if !self.failed.is_empty() {
+            let failed = list(&self.failed);
+            report.warning(
+                &format!("Requests that have failed may get 403: {failed}."),
+                &[],
+            );
+        }
         let Some(since_ms) = self.since_ms.filter(|_| self.kept > 0) else {
             return;
         };

@@ -27,7 +27,7 @@ use weft_requests::internal::Entry;
 use self::http::Http;
 use self::sweeps::Sweeps;
 use crate::change;
-use crate::cluster::{Cluster, Group, WorkloadId};
+use crate::cluster::{Cluster, Group, Origin, WorkloadId};
 use crate::recorded::name;
 
 /// The kind of policies to write.
@@ -141,6 +141,11 @@ pub fn suggest(
     let of_cilium = of_cilium.filter(|it| !with_http.contains(&it.0.name));
     let of_cilium = of_cilium.map(|it| it.0.to_string());
     let others = Vec::from_iter(others.into_iter().cloned().chain(of_cilium));
+    if !with_http.is_empty() && cluster.origin == Origin::Manifests {
+        text += &comment(
+            "Without the setting ciliumPolicies=enforce, the ports with HTTP rules close.",
+        );
+    }
     if !others.is_empty() {
         let others = list(others);
         text += &comment(&format!(

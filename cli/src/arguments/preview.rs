@@ -104,6 +104,7 @@ pub(crate) struct Suggest {
         num_args = 0..=1,
         require_equals = true,
         value_delimiter = ',',
+        value_parser = clap::value_parser!(u16).range(1..),
         conflicts_with = "staged"
     )]
     pub(crate) http: Option<Vec<u16>>,

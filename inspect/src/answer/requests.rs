@@ -23,8 +23,8 @@ pub(super) fn blocks(all: &Connections) -> Vec<Block> {
         }
     }
     if rows.is_empty() {
-        let remedy = "Only connections with HTTP rules pass the proxy, which records them. For rules that only record, run: weft suggest NAMESPACE --http";
-        let finding = Finding::new(Level::Warning, "No requests are recorded").with([remedy]);
+        let remedy = "None is selected, or none is recorded: only connections with HTTP rules pass the proxy. For rules that only record, run: weft suggest NAMESPACE --http";
+        let finding = Finding::new(Level::Warning, "No requests").with([remedy]);
         return vec![Block::Finding(finding)];
     }
     let mut summary = format!("{} of requests", count(rows.len(), "kind"));

@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_inspect::internal::connections::{Connection, Connections, Requested, RequestedKey};
+use weft_inspect::internal::connections::{Connection, Connections, Requested, RequestedKey, Rule};
 use weft_inspect::internal::{duration, list};
-use weft_requests::internal::{Entry, Recorded, path_pattern};
+use weft_requests::internal::{Entry, Recorded, Replay, Share, is_folded, path_pattern};
 
 use crate::cluster::Group;
 use crate::recorded::name;
@@ -45,7 +45,22 @@ impl<'a> Http<'a> {
         let Some(key @ (.., port)) = line.requested_key() else {
             return Ok(None);
         };
+        let client = name(&line.from);
         let Some(requested) = self.requested.get(&key) else {
+            let has_rule = |it: &Rule| {
+                it.direction == "ingress"
+                    && it
+                        .acl
+                        .split(':')
+                        .nth(3)
+                        .is_some_and(|it| it.starts_with("http"))
+            };
+            if line.rules.iter().any(has_rule) {
+                notes.insert(format!(
+                    "Port {port} has HTTP rules for {client}, but the record has no request. The entry {{}} allows all."
+                ));
+                return Ok(Some(vec![Entry::default()]));
+            }
             let is_http = match self.named {
                 [] => looks_like_http(receiver, port),
                 named => named.contains(&port),
@@ -56,7 +71,7 @@ impl<'a> Http<'a> {
             });
             return Ok(is_http.then(|| vec![Entry::default()]));
         };
-        let (lines, client) = (requested.lines(), name(&line.from));
+        let lines = requested.lines();
         let (succeeded, others): (Vec<_>, Vec<_>) = lines.iter().partition(|it| it.has_succeeded());
         let entries = entries_of(&succeeded);
         if entries.is_empty() {
@@ -67,9 +82,14 @@ impl<'a> Http<'a> {
                 "The record lacks some paths of {client} on port {port}; add their entries."
             ));
         }
-        let is_allowed = |it: &Recorded| {
-            (succeeded.iter()).any(|own| (&own.method, &own.path) == (&it.method, &it.path))
-        };
+        let wide = succeeded.iter().filter(|it| is_folded(&it.path));
+        let wide = BTreeSet::from_iter(wide.filter(|it| !it.is_overflow()).map(|it| &it.path));
+        notes.extend((!wide.is_empty()).then(|| {
+            let wide = list(wide);
+            format!("Too many paths from {client}: the entries for {wide} allow any name there; narrow them.")
+        }));
+        let replays = Vec::from_iter(entries.iter().map(Replay::new));
+        let is_allowed = |line| replays.iter().any(|it| it.share(line) != Share::None);
         let failed = others.iter().filter(|it| !it.is_denied && !is_allowed(it));
         let failed = BTreeSet::from_iter(failed.map(|it| format!("{} {}", it.method, it.path)));
         notes.extend((!failed.is_empty()).then(|| {

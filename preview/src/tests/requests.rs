@@ -1,6 +1,6 @@
 //! Recorded HTTP requests: those that a change breaks, and the rules that allow them.
 
-use weft_inspect::internal::connections::{Connections, Requested};
+use weft_inspect::internal::connections::{Connections, Requested, Rule};
 use weft_requests::internal::Recorded;
 
 use super::record::record;
@@ -161,13 +161,28 @@ spec:
     assert!(second.contains(expected), "{second}");
     assert!(!second.contains("may allow more"), "{second}");
     let record = Record::Read(record.into());
-    let rule = "no entry matches in CiliumNetworkPolicy shop/recorded-web, ingress[0]";
-    assert_eq!(
-        lines(&cluster, apply(&second), &record, &["breaks", "may_break"]),
-        [format!(
-            "breaks office/desk > shop/web tcp:80 GET /missing: {rule}"
-        )]
-    );
+    let answer = Preview::new(&cluster, apply(&second)).answer(&record, Guard::default(), &[]);
+    let text = answer.text(Layout::default());
+    assert_eq!(answer.exit as u8, 0, "{text}");
+    assert!(text.contains("may get 403: GET /missing."), "{text}");
+}
+
+#[test]
+fn a_suggestion_says_where_it_allows_more_than_was_recorded() {
+    let record = with_requests(&["GET /{any} 200", "GET /a 404", "GET /a/b 404"]);
+    let text = suggested(&shop(""), &record, &[]);
+    for part in ["for /{any} allow any name", "Not allowed: GET /a/b from"] {
+        assert!(text.contains(part), "{text}");
+    }
+    let mut record = with_requests(&[]);
+    record.connections[2].rules.push(Rule {
+        direction: "ingress".to_owned(),
+        acl: "cilium:shop/recorded-db:ingress[0]:http".to_owned(),
+        ..Rule::default()
+    });
+    let text = suggested(&shop(""), &record, &[]);
+    assert!(text.contains("Port 5432 has HTTP rules for"), "{text}");
+    assert_eq!(text.matches("- {}").count(), 2, "{text}");
 }
 
 #[test]

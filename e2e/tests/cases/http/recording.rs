@@ -45,7 +45,7 @@ pub(in crate::cases) async fn recorded_requests_become_rules_and_a_preview_repla
         let suggest = format!("suggest shop --http {sources}");
         let (from, service) = (client.netns(), SERVICE[0].parse()?);
         must_get(from, service, "/unrecorded", 200).await?;
-        answers("connections --requests", 0, &["No requests are recorded"]).await?;
+        answers("connections --requests", 0, &["No requests"]).await?;
         answers(&suggest, 3, &["- {}", "its requests are not recorded"]).await?;
         install(lab, &format!("{pods}\n{}", output(&suggest).await?), 0).await?;
 
