@@ -109,8 +109,12 @@ impl Packet<'_> {
             (action != "Pass").then(|| Verdict::plain(action != "Deny"))
         };
         let by_users = || {
-            let by_cilium = cilium::by_rules(self, policies, direction);
-            match (by_cilium, self.by_namespace(policies, direction)) {
+            let by_namespace = self.by_namespace(policies, direction);
+            let is_isolated = by_namespace.is_some() || cilium::isolates(self, policies, direction);
+            match (
+                cilium::by_rules(self, policies, direction, is_isolated),
+                by_namespace,
+            ) {
                 (Some(verdict), Some(true)) => Some(verdict.lifted()),
                 (verdict, is_allowed) => verdict.or(is_allowed.map(Verdict::plain)),
             }

@@ -297,7 +297,6 @@ fn http_spec(random: &mut StdRng, namespaces: &[&str], networks: &[String]) -> V
         rules.extend(plain(random));
         spec[direction] = rules.into();
         spec[format!("{direction}Deny")] = Vec::from_iter(plain(random)).into();
-        // Cilium's documentation says that HTTP rules filter even then.
         if random.random_bool(0.3) {
             spec["enableDefaultDeny"][direction] = json!(false);
         }

@@ -22,6 +22,7 @@ pub(super) fn by_rules(
     packet: &Packet<'_>,
     policies: &[Value],
     direction: &str,
+    is_isolated: bool,
 ) -> Option<Verdict> {
     let matching = |name: &str| {
         let rules = applying(packet, policies).flat_map(|(namespace, spec)| {
@@ -35,7 +36,10 @@ pub(super) fn by_rules(
     }
     let rules = matching(direction).into_iter();
     let lists = Vec::from_iter(rules.flat_map(|it| http_entries(packet, it)));
-    let filtered = Verdict::Filtered(lists.concat());
+    let mut entries = lists.concat();
+    // Cilium's engine adds this entry, although its documentation says otherwise.
+    entries.extend((!is_isolated && !entries.is_empty()).then(|| json!({})));
+    let filtered = Verdict::Filtered(entries);
     match lists.iter().any(|it| it.is_empty()) {
         true => Some(filtered.lifted()),
         false => (!lists.is_empty()).then_some(filtered),

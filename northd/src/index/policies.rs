@@ -35,6 +35,7 @@ pub(crate) mod cilium;
 mod entry;
 mod groups;
 mod http;
+mod isolation;
 mod matches;
 mod named_ports;
 mod of_cluster;
@@ -76,7 +77,7 @@ pub(crate) struct Policies {
     budget: Budget,
     http: Http,
     proxies: Proxies,
-    /// Pods whose named ports or exemption have changed since the last translation.
+    /// Pods whose named ports, exemption or isolation may have changed since the last translation.
     changed_pods: BTreeSet<PodId>,
     /// Policies that need their ACLs recomputed. May contain duplicates.
     dirty: Vec<PolicyId>,
@@ -238,7 +239,10 @@ impl Policies {
     ) -> PlannedSpecs {
         self.mark_networks_dirty(networks, cluster);
         let labels = cluster.labels;
-        let changed_pods = std::mem::take(&mut self.changed_pods);
+        let mut changed_pods = std::mem::take(&mut self.changed_pods);
+        if self.groups.has_unisolated() {
+            changed_pods.extend(selected.values().flatten().cloned());
+        }
         let changed_pods = changed_pods.iter().flat_map(|pod| {
             let selectors = labels.selectors_of(pod).iter().copied();
             selectors.map(move |selector| (selector, pod))

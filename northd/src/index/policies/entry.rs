@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weft_schema::internal::staged;
 
+use super::isolation::Isolation;
 use super::spec::Spec;
 use super::{Entry, Marks, PlannedSpecs, Policies, Selectors};
 use crate::diagnostic::Diagnostic;
@@ -45,6 +46,7 @@ impl Policies {
         let (before, groups, acls) = match self.entries.remove(&id) {
             Some(before) => {
                 self.budget.replace(&id.namespace, before.flows, 0);
+                self.count_isolation(&before, Isolation::remove, labels);
                 (before.selectors, before.groups, before.acls)
             }
             None => (Selectors(Box::default()), Box::default(), Box::default()),
@@ -62,6 +64,7 @@ impl Policies {
         };
         entry.flows = entry.estimate(&id.namespace, &self.named_ports);
         self.budget.replace(&id.namespace, 0, entry.flows);
+        self.count_isolation(&entry, Isolation::add, labels);
         self.entries.insert(id.clone(), Box::new(entry));
         self.dirty.push(id);
     }
@@ -84,6 +87,7 @@ impl Policies {
         let Some(entry) = self.entries.remove(id) else {
             return;
         };
+        self.count_isolation(&entry, Isolation::remove, labels);
         self.groups
             .replace(&entry.groups.into_iter().collect(), &BTreeMap::new());
         self.budget.replace(&id.namespace, entry.flows, 0);

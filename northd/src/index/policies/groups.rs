@@ -2,8 +2,8 @@
 //!
 //! A *group* has the logical switch ports of the pods that one label selector matches, on one
 //! router. ACLs use it in two ways: `@NAME` for the ports that they apply to, and `$NAME_ip4` or
-//! `$NAME_ip6` for the addresses of peers. For a rule with a named port, a group can be narrowed
-//! further; see [`GroupKey`].
+//! `$NAME_ip6` for the addresses of peers. A group can be narrowed further, as for a named port;
+//! see [`GroupKey`].
 //!
 //! Policies that need the same group share it, and it is deleted with its last user.
 //! [`Groups::fill`] computes the members of a new group once. After that, [`Groups::update`] adds
@@ -17,9 +17,11 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
+use weft_schema::internal::http::Direction;
 use weft_schema::internal::{GroupRow, SmallSet};
 use weft_schema::{RowId, keys};
 
+use super::isolation::Isolation;
 use super::spec::Peer;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{InterfaceId, PodId, PortId, TENANT_INTERFACE};
@@ -42,6 +44,8 @@ pub(super) struct GroupKey {
     /// If set, the group has only pods with an address in these networks. Only set together with
     /// `port`, for an egress rule that combines a named port with `ipBlock`.
     pub(super) within: Option<Arc<Blocks>>,
+    /// If set, the group has only pods that no policy isolates in this direction.
+    pub(super) unisolated: Option<Direction>,
 }
 
 impl GroupKey {
@@ -52,6 +56,20 @@ impl GroupKey {
             Some(blocks) => format!("{port} in {blocks}"),
             None => port.to_string(),
         })
+    }
+
+    /// Returns `selector` and `unisolated` as text.
+    fn selection(&self, labels: &Labels) -> String {
+        let unisolated = match self.unisolated {
+            Some(Direction::Ingress) => ", unless isolated in ingress",
+            Some(Direction::Egress) => ", unless isolated in egress",
+            None => "",
+        };
+        [labels.text(self.selector), unisolated].concat()
+    }
+
+    fn excludes(&self, pod: &PodId, isolation: &Isolation, labels: &Labels) -> bool {
+        (self.unisolated).is_some_and(|it| isolation.isolates(pod, it, labels))
     }
 }
 
@@ -138,6 +156,9 @@ pub(super) struct Groups {
     lists: Interner<[NamedPort]>,
     /// Pods that belong to no group.
     exempt: BTreeSet<PodId>,
+    pub(super) isolation: Isolation,
+    /// The groups whose members depend on `isolation`.
+    unisolated: BTreeSet<GroupKey>,
     /// New groups, for which [`Groups::fill`] has not computed the members yet.
     unfilled: BTreeSet<GroupKey>,
     changed: BTreeSet<GroupKey>,
@@ -158,6 +179,10 @@ struct Group {
 impl Groups {
     pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    pub(super) fn has_unisolated(&self) -> bool {
+        !self.unisolated.is_empty()
     }
 
     /// Replaces the named ports of a pod. Returns whether they have changed.
@@ -193,6 +218,7 @@ impl Groups {
         for (key, acls) in now {
             let group = self.entries.entry(key.clone()).or_insert_with(|| {
                 self.unfilled.insert(key.clone());
+                self.unisolated.extend(key.unisolated.map(|_| key.clone()));
                 Group::default()
             });
             if !before.contains_key(key) {
@@ -216,6 +242,7 @@ impl Groups {
                 self.gone.extend(group.uuid);
                 self.entries.remove(key);
                 self.unfilled.remove(key);
+                self.unisolated.remove(key);
                 self.changed.remove(key);
             }
         }
@@ -229,6 +256,7 @@ impl Groups {
             router: Arc::default(),
             port: None,
             within: None,
+            unisolated: None,
         };
         let is_selected =
             cluster.labels.selectors_of(pod).contains(&selector) && !self.exempt.contains(pod);
@@ -237,7 +265,9 @@ impl Groups {
             if self.unfilled.contains(key) {
                 continue;
             }
-            let is_in = is_selected && has_port(&self.ports, pod, key);
+            let is_in = is_selected
+                && has_port(&self.ports, pod, key)
+                && !key.excludes(pod, &self.isolation, cluster.labels);
             let ports = is_in.then(|| ports_in(pod, key, cluster));
             let ports = ports.unwrap_or_default();
             let mut is_changed = false;
@@ -258,6 +288,7 @@ impl Groups {
         for key in std::mem::take(&mut self.unfilled) {
             let pods = cluster.labels.members(key.selector).into_iter();
             let pods = pods.filter(|pod| !self.exempt.contains(pod));
+            let pods = pods.filter(|pod| !key.excludes(pod, &self.isolation, cluster.labels));
             let ports = pods.filter(|pod| has_port(&self.ports, pod, &key));
             let ports = ports.flat_map(|pod| ports_in(&pod, &key, cluster));
             let members = ports.flatten().collect();
@@ -279,7 +310,7 @@ impl Groups {
             let uuid = id_of(&key, labels);
             group.uuid = Some(uuid);
             let mut external_ids = owned_texts([
-                (keys::SELECTOR, labels.text(key.selector).into()),
+                (keys::SELECTOR, key.selection(labels).into()),
                 (keys::ROUTER, Arc::clone(&key.router)),
             ]);
             if let Some(conditions) = key.conditions() {
@@ -316,7 +347,7 @@ fn name(uuid: Uuid) -> String {
 /// Returns the UUID of a group's row. It is derived from the selector's text and not from its ID,
 /// which depends on the order of events. So all replicas compute the same UUID.
 fn id_of(key: &GroupKey, labels: &Labels) -> Uuid {
-    let selector = labels.text(key.selector);
+    let selector = key.selection(labels);
     let port = key.conditions();
     let port = port.map_or_else(String::new, |port| format!(" {port}"));
     RowId::<GroupRow>::derived(&format!("{} {selector}{port}", key.router)).uuid()

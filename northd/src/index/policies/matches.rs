@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use weft_expr::{Constant, Expr, Operand, Predicate, Relation, Symbol};
 use weft_schema::internal::cilium::Class;
+use weft_schema::internal::http::Direction;
 
 use super::Selectors;
 use super::groups::{GroupKey, NamedPort, name_of};
@@ -18,12 +19,6 @@ use super::spec::{Classes, Peer, Port};
 use crate::index::cluster::Cluster;
 use crate::index::objects::protocol::Protocol;
 use crate::index::workloads::labels::{PodSelector, SelectorId};
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Direction {
-    Ingress,
-    Egress,
-}
 
 /// The place of some ACLs: a direction of one policy, on one router.
 pub(super) struct Place<'a, 'c> {
@@ -42,6 +37,7 @@ impl Place<'_, '_> {
             router: Arc::clone(self.router),
             port: port.map(Arc::new),
             within: None,
+            unisolated: None,
         }
     }
 

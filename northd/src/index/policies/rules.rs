@@ -40,13 +40,14 @@ use std::sync::Arc;
 use weft_expr::{Expr, PortSymbol, Predicate, Symbol};
 use weft_schema::internal::cilium::{Class, REFUSED, RULE};
 use weft_schema::internal::domain_name::{self, Pattern};
+use weft_schema::internal::http::Direction;
 use weft_schema::internal::{AclRow, Text, TextMap};
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 use weft_schema::{RowId, keys};
 
 use super::Entry;
 use super::groups::{Blocks, GroupKey, NamedPort, name_of};
-use super::matches::{Direction, FAMILIES, Place, ports_match};
+use super::matches::{FAMILIES, Place, ports_match};
 use super::named_ports::NamedPorts;
 use super::spec::{Action, Classes, Peer, Port, Rank, Rule};
 use crate::index::cluster::Cluster;
@@ -126,6 +127,8 @@ struct Narrowing {
     condition: Option<Expr>,
     /// The first and the last number that a named port may have.
     numbers: Option<(u16, u16)>,
+    /// True if they apply only to pods that no policy isolates.
+    is_for_unisolated: bool,
 }
 
 impl Drafting<'_, '_> {
@@ -356,7 +359,7 @@ impl Drafting<'_, '_> {
     /// derived from it.
     fn add(
         &mut self,
-        applies_to: GroupKey,
+        mut applies_to: GroupKey,
         peer_groups: Vec<GroupKey>,
         number: &str,
         matches: Expr,
@@ -370,6 +373,7 @@ impl Drafting<'_, '_> {
             Direction::Ingress => (PortSymbol::Outport, "in", "to-lport"),
             Direction::Egress => (PortSymbol::Inport, "out", "from-lport"),
         };
+        applies_to.unisolated = (self.narrowing.is_for_unisolated).then_some(self.place.direction);
         let group = name_of(&applies_to, self.place.cluster.labels);
         let (namespace, name) = (&self.id.namespace, &self.id.name);
         let policy = self.id.prefix_of_acls();

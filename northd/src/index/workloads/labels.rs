@@ -223,6 +223,13 @@ impl Labels {
         members.flatten().collect()
     }
 
+    /// The pods that a selector matches, or has matched since [`Labels::take_changes`].
+    pub(crate) fn recent_members(&self, id: SelectorId) -> BTreeSet<PodId> {
+        let mut members = self.members(id);
+        members.extend(self.changes.get(&id).into_iter().flatten().cloned());
+        members
+    }
+
     /// The text of a selector. Equal selectors have the same text.
     pub(crate) fn text(&self, id: SelectorId) -> &str {
         let selection = self.selections.get(&id);

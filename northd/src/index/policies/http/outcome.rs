@@ -8,7 +8,7 @@ use weft_schema::internal::http::Direction;
 
 use super::plan::Plan;
 use super::scope::Scope;
-use super::source::Source;
+use super::source::{Reach, Source};
 use super::tickets::{OPEN, Tickets};
 use crate::diagnostic::Diagnostic;
 use crate::index::objects::id::PolicyId;
@@ -35,7 +35,11 @@ impl Plan {
         }
         for source in &self.open {
             let detour = detour(OPEN, ALL_REQUESTS, &[source]);
-            outcome(&mut all, source).add(source, &source.scope, "", Some(&detour));
+            let suffix = match source.reach {
+                Reach::Unisolated => ":unisolated",
+                Reach::Isolated | Reach::Any => "",
+            };
+            outcome(&mut all, source).add(source, &source.scope, suffix, Some(&detour));
         }
         for (hash, it) in self.combinations() {
             let further = i64::try_from(it.rules.len().saturating_sub(1)).unwrap_or(0);
@@ -92,6 +96,7 @@ impl Outcome {
             let planned = Planned {
                 name,
                 numbers,
+                is_for_unisolated: owner.reach == Reach::Unisolated,
                 detour: detour.cloned(),
             };
             rule.position = owner.position;

@@ -89,6 +89,20 @@ impl Plan {
                 plan.sources.push(Arc::new(source));
             }
         }
+        for source in plan.sources.iter().skip(of_cluster.sources.len()) {
+            let Some(open) = source.for_unisolated() else {
+                continue;
+            };
+            let flows = flows_of(&open.scope, open.copied_flows);
+            if left.take(Cost {
+                flows,
+                ..Cost::of_rule(&open)
+            }) {
+                plan.open.push(open);
+            } else {
+                (plan.problems).push((Arc::clone(source), source.problem(FILTERS_ALL)));
+            }
+        }
         let mut steps = Steps(STEPS);
         for at in of_cluster.sources.len()..plan.sources.len() {
             plan.add(at, of_cluster, &mut left, &mut steps);
@@ -166,9 +180,7 @@ impl Plan {
             ..Cost::default()
         };
         if paid.is_none() {
-            let flows = scope.rules().map(|it| it.1.flows_with_names());
-            let flows = flows.chain(scope.names_ports().then_some(copied_flows));
-            cost.flows = flows.fold(0, usize::saturating_add);
+            cost.flows = flows_of(scope, copied_flows);
             cost.bytes = cost.bytes.saturating_add(TICKET_BYTES);
             cost.combinations = 1;
         }
@@ -241,6 +253,13 @@ fn bytes_of_name(source: &Source) -> usize {
     quoted.len().saturating_add(1)
 }
 
+/// Estimates the flows of a scope's ACLs.
+fn flows_of(scope: &Scope, copied_flows: usize) -> usize {
+    let each = scope.rules().map(|it| it.1.flows_with_names());
+    let copies = scope.names_ports().then_some(copied_flows);
+    each.chain(copies).fold(0, usize::saturating_add)
+}
+
 /// Estimates the ACLs of a scope. Domain names and named ports have their own. In egress, each peer
 /// resolves a name. Each further number of a name is an ACL of at least one of the `copied_flows`.
 fn acls(scope: &Scope, copied_flows: usize) -> usize {
@@ -269,6 +288,7 @@ fn too_many_overlaps() -> String {
     )
 }
 
+const FILTERS_ALL: &str = "also denies requests of pods that no policy isolates, because the namespace has no flows or bytes left; write fewer rules";
 /// Most combinations of one namespace that are not the scope of a single rule.
 const COMBINATIONS: usize = 256;
 /// Most rules in one combination. Their priorities must stay below those of rules without HTTP.

@@ -14,7 +14,7 @@ use crate::index::policies::spec::{Rank, Spec};
 use crate::index::settings::joined;
 
 /// An entry of `toPorts` that has `rules.http`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Source {
     pub(super) policy: PolicyId,
     /// The place in `specs`. `None` for `spec`.
@@ -24,6 +24,7 @@ pub(super) struct Source {
     /// The place in `toPorts`.
     pub(super) part: usize,
     pub(super) scope: Scope,
+    pub(super) reach: Reach,
     /// Its entries, and a name that no other source has.
     pub(super) rule: requests::Rule,
     /// `rule` as JSON.
@@ -36,6 +37,17 @@ pub(super) struct Source {
     /// Its port names by their numbers, once [`names_by_number`](super::aliases::names_by_number)
     /// has found them.
     pub(super) names: BTreeMap<u16, BTreeSet<String>>,
+}
+
+/// The pods in the scope of a rule to which it applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// All, and its own policy isolates them.
+    Isolated,
+    /// All, whether a policy isolates them or not.
+    Any,
+    /// Those that no policy isolates.
+    Unisolated,
 }
 
 impl Source {
@@ -68,6 +80,10 @@ impl Source {
                         position: rule.position,
                         part: written.part,
                         scope,
+                        reach: match spec.isolates(direction) {
+                            true => Reach::Isolated,
+                            false => Reach::Any,
+                        },
                         json: serde_json::to_string(&own).unwrap_or_default(),
                         rule: own,
                         key: Uuid::new_v5(&written.peers, key.as_bytes()),
@@ -82,6 +98,17 @@ impl Source {
 
     pub(super) fn allows_all(&self) -> bool {
         self.rule.entries.iter().any(Entry::allows_all)
+    }
+
+    /// Returns the rule that replaces it for pods that no policy isolates, if it may have such
+    /// pods. Cilium allows all their requests.
+    pub(super) fn for_unisolated(&self) -> Option<Self> {
+        (self.reach == Reach::Any).then(|| {
+            let mut open = self.clone();
+            (open.reach, open.rule.entries) = (Reach::Unisolated, vec![Entry::default()]);
+            open.json = serde_json::to_string(&open.rule).unwrap_or_default();
+            open
+        })
     }
 
     /// Returns a problem of its field `rules.http`.

@@ -53,7 +53,7 @@ impl Drafting<'_, '_> {
         ] {
             let narrowing = Narrowing {
                 condition: Some(condition),
-                numbers: None,
+                ..Narrowing::default()
             };
             let (name, verdict) = ([name, suffix].concat(), in_tier(action, priority));
             for Acl { row, .. } in self.narrowed(&name, rule, verdict, narrowing) {
@@ -86,6 +86,7 @@ impl Drafting<'_, '_> {
         let narrowing = Narrowing {
             condition: None,
             numbers: Some(planned.numbers),
+            is_for_unisolated: planned.is_for_unisolated,
         };
         let Some(detour) = &planned.detour else {
             self.narrowed(&format!("{name}:refused"), rule, REFUSED, narrowing);

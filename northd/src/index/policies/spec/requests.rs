@@ -32,6 +32,8 @@ pub(crate) struct Planned {
     pub(crate) name: String,
     /// The first and the last number that its named ports may have.
     pub(crate) numbers: (u16, u16),
+    /// True if it applies only to pods that no policy isolates.
+    pub(crate) is_for_unisolated: bool,
     /// `None` if its connections are dropped.
     pub(crate) detour: Option<Detour>,
 }

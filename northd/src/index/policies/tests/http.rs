@@ -1,5 +1,6 @@
 //! HTTP rules: their rows, their faults and their limits.
 
+mod isolation;
 mod overlaps;
 mod replicas;
 
