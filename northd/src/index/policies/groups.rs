@@ -10,6 +10,7 @@
 //! or removes one pod at a time. The pods of weft's HTTP proxy are in no group, so that no policy
 //! applies to them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
@@ -59,13 +60,13 @@ impl GroupKey {
     }
 
     /// Returns `selector` and `unisolated` as text.
-    fn selection(&self, labels: &Labels) -> String {
-        let unisolated = match self.unisolated {
-            Some(Direction::Ingress) => ", unless isolated in ingress",
-            Some(Direction::Egress) => ", unless isolated in egress",
-            None => "",
-        };
-        [labels.text(self.selector), unisolated].concat()
+    fn selection<'a>(&self, labels: &'a Labels) -> Cow<'a, str> {
+        let selector = labels.text(self.selector);
+        match self.unisolated {
+            Some(Direction::Ingress) => format!("{selector}, unless isolated in ingress").into(),
+            Some(Direction::Egress) => format!("{selector}, unless isolated in egress").into(),
+            None => selector.into(),
+        }
     }
 
     fn excludes(&self, pod: &PodId, isolation: &Isolation, labels: &Labels) -> bool {
