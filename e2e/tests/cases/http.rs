@@ -27,7 +27,7 @@ use weft_fabric::probe::Family;
 use weft_fabric::tap::Direction;
 use weft_schema::internal::http;
 
-use self::peers::{Client, Idle, Proxy, RULES, Server, must_get};
+use self::peers::{Client, Idle, Proxy, Server, must_get};
 pub(super) use self::recording::recorded_requests_become_rules_and_a_preview_replays_them;
 use super::connection_lines::owning;
 use super::domain_names::{must_resolve, record};
@@ -39,6 +39,7 @@ use super::lab::{self, Lab, Watch, address, sh};
 use super::policy_model::text;
 use super::preview::install;
 use super::programs::{Database, Reach, Role, Setting};
+use super::requests::{RULES, rules_option};
 
 pub(super) async fn ingress_rules_filter_the_requests_of_pods_and_outside_clients() -> Result<()> {
     let pods = cluster(&[("in-2", "n2")]);
@@ -461,7 +462,7 @@ pub(super) async fn a_rollout_of_the_proxy_fails_no_request() -> Result<()> {
 
 /// Restarts weft, so that it writes the proxy's rules.
 fn write_rules(lab: &mut Lab) -> Result<()> {
-    (lab.programs).add_controller_option(&format!("--http-rules-file={RULES}"));
+    (lab.programs).add_controller_option(&rules_option());
     lab.restart_weft()
 }
 

@@ -119,6 +119,7 @@ pub(super) fn rules_option() -> String {
     format!("--http-rules-file={RULES}")
 }
 
-const RULES: &str = "/run/weft/http-rules.json";
+/// The file that weft writes and the proxies read.
+pub(super) const RULES: &str = "/run/weft/http-rules.json";
 /// The port of the proxy's readiness probe.
-const READINESS: u16 = 8099;
+pub(super) const READINESS: u16 = 8099;

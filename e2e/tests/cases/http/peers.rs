@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use socket2::SockRef;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use weft_cni::netns::Netns;
@@ -19,7 +19,8 @@ use weft_fabric::patience::scaled;
 use weft_fabric::probe::Family;
 
 use crate::cases::inspect::eventually;
-use crate::cases::lab::{Lab, PATIENCE, address, sh, weft};
+use crate::cases::lab::{Lab, PATIENCE, address};
+use crate::cases::requests::{READINESS, start_proxy};
 
 /// `weft proxy` in a pod. It is killed when this is dropped.
 pub(super) struct Proxy {
@@ -30,25 +31,7 @@ impl Proxy {
     /// Prepares a pod of weft's namespace as its init container does, and waits until it is ready.
     pub(super) async fn start(lab: &Lab, pod: &str, direction: &str) -> Result<Proxy> {
         let pod = lab.await_pod(&format!("weft-system/{pod}")).await?;
-        let script = include_str!("../../../../manifests/base/proxy.sh");
-        // Only pods without encapsulation have the MTU of the nodes.
-        let is_direct = pod.attached().mtu == 1500;
-        let setting = if is_direct { "ENCAPSULATION=none" } else { "" };
-        sh(
-            pod.netns(),
-            &format!(
-                "{setting}
-{script}"
-            ),
-        )?;
-        let mut command =
-            Command::from(weft(&["proxy", "--direction", direction, "--rules", RULES]));
-        command.kill_on_drop(true);
-        let runtime = tokio::runtime::Handle::current();
-        let process = pod.netns().run(|| {
-            let _entered = runtime.enter();
-            command.spawn()
-        })??;
+        let process = start_proxy(&pod, direction).await?;
         // From another pod, because the prepared one must still work with its own addresses.
         let prober = lab.await_pod("shop/near").await?;
         for family in Family::ALL {
@@ -269,10 +252,6 @@ async fn read_head(stream: &mut BufReader<TcpStream>) -> Result<String> {
     Ok(head.to_ascii_lowercase())
 }
 
-/// The file that weft writes and the proxies read.
-pub(super) const RULES: &str = "/run/weft/http-rules.json";
-/// The port of the proxy's readiness probe.
-const READINESS: u16 = 8099;
 /// The mark of the proxy's sockets for second legs.
 const SECOND_LEG: u32 = 2;
 /// Time after which a connection counts as dropped. It includes a second SYN.
