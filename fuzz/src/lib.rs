@@ -20,6 +20,7 @@ mod dhcp;
 mod dns;
 pub mod expr_match;
 pub mod frame;
+mod hpack;
 mod http_request;
 pub mod nb_row;
 pub mod openflow_message;
@@ -38,6 +39,7 @@ pub mod internal {
     pub use crate::bgp::check as check_bgp;
     pub use crate::dhcp::check as check_dhcp;
     pub use crate::dns::check as check_dns;
+    pub use crate::hpack::check as check_hpack;
     pub use crate::http_request::check as check_http_request;
 }
 
@@ -70,6 +72,7 @@ targets! {
     dns,
     expr_match,
     frame,
+    hpack,
     http_request,
     nb_row,
     openflow_message,

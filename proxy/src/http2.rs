@@ -15,7 +15,7 @@
 //! could find a request in a body.
 
 mod frame;
-mod hpack;
+pub(crate) mod hpack;
 mod leg;
 mod request;
 mod streams;

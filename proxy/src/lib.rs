@@ -43,6 +43,7 @@ mod source;
 /// Items for weft's other crates, which may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::http2::hpack::Decoder as HpackDecoder;
     pub use crate::limits::Limits;
     pub use crate::network::{FirstLeg, Loopback, Network};
     pub use crate::pod::{ListenError, PROBE_PORT, PortMask, run};

@@ -15,7 +15,7 @@ use crate::limits::HEAD_MAX;
 
 /// A header or a pseudo-header. Its bytes are not checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header<'a> {
+pub struct Header<'a> {
     pub(super) name: &'a [u8],
     pub(super) value: &'a [u8],
     /// True if no hop may put it into a dynamic table (RFC 7541 §7.1.3).
@@ -32,7 +32,7 @@ impl<'a> Header<'a> {
     }
 
     /// Appends the encoded header to a block.
-    pub(super) fn encode(self, block: &mut Vec<u8>) {
+    pub fn encode(self, block: &mut Vec<u8>) {
         let mut name_index = 0;
         for (index, (name, value)) in (1..).zip(&STATIC) {
             if name.as_bytes() == self.name {
@@ -56,7 +56,7 @@ impl<'a> Header<'a> {
 
 /// The decoded headers of one block.
 #[derive(Debug)]
-pub(super) struct List {
+pub struct List {
     bytes: Vec<u8>,
     /// The place of each name and value in `bytes`, and whether the header is sensitive.
     spans: Vec<(Range<usize>, Range<usize>, bool)>,
@@ -65,7 +65,8 @@ pub(super) struct List {
 }
 
 impl List {
-    pub(super) fn iter(&self) -> impl Iterator<Item = Header<'_>> {
+    /// Returns the headers in their order.
+    pub fn iter(&self) -> impl Iterator<Item = Header<'_>> {
         let part = |span: &Range<usize>| self.bytes.get(span.clone()).unwrap_or_default();
         let spans = self.spans.iter();
         spans.map(move |(name, value, is_sensitive)| Header {
@@ -88,24 +89,26 @@ impl List {
 
 /// Decodes the blocks of one peer, which must all pass it in their order.
 #[derive(Debug)]
-pub(super) struct Decoder {
+pub struct Decoder {
     /// The dynamic table, newest first: a name with its value, and the length of the name.
     entries: VecDeque<(Box<[u8]>, usize)>,
     size: usize,
     size_max: usize,
 }
 
-impl Decoder {
-    pub(super) fn new() -> Self {
+impl Default for Decoder {
+    fn default() -> Self {
         Self {
             entries: VecDeque::new(),
             size: 0,
             size_max: TABLE_MAX,
         }
     }
+}
 
+impl Decoder {
     /// Decodes a whole block. After `None`, the table is unknown and the connection must end.
-    pub(super) fn decode(&mut self, mut block: &[u8]) -> Option<List> {
+    pub fn decode(&mut self, mut block: &[u8]) -> Option<List> {
         let (mut bytes, mut spans) = (Vec::with_capacity(512), Vec::with_capacity(16));
         let (block, mut size) = (&mut block, 0_usize);
         while let Some(&first) = block.first() {

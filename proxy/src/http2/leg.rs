@@ -39,7 +39,7 @@ impl Leg {
         Self {
             output: Vec::new(),
             has_settings: false,
-            decoder: Decoder::new(),
+            decoder: Decoder::default(),
             partial: None,
             has_sent_head: false,
         }

@@ -1,8 +1,5 @@
 //! Examples of RFC 7541, and invalid blocks. The proxy's tests compare HPACK with the crate h2.
 
-use rand::seq::IndexedRandom as _;
-use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
-
 use super::*;
 
 fn decode(decoder: &mut Decoder, hex: &str) -> Option<String> {
@@ -14,7 +11,7 @@ fn decode(decoder: &mut Decoder, hex: &str) -> Option<String> {
 
 #[test]
 fn the_responses_of_appendix_c6_are_decoded_with_their_evictions() {
-    let mut decoder = Decoder::new();
+    let mut decoder = Decoder::default();
     let common = "cache-control=private|date=Mon, 21 Oct 2013 20:13:21 GMT|\
                   location=https://www.example.com";
     // The example has a table of 256 bytes.
@@ -41,14 +38,17 @@ fn an_invalid_block_is_refused() {
         ("0481ff", "eight bits of padding"),
         ("0484ffffffff", "EOS"),
     ] {
-        assert_eq!(decode(&mut Decoder::new(), block), None, "{fault}");
+        assert_eq!(decode(&mut Decoder::default(), block), None, "{fault}");
     }
-    assert_eq!(decode(&mut Decoder::new(), "04811f").unwrap(), ":path=a");
+    assert_eq!(
+        decode(&mut Decoder::default(), "04811f").unwrap(),
+        ":path=a"
+    );
 }
 
 #[test]
 fn a_small_block_cannot_expand_without_bound() {
-    let mut decoder = Decoder::new();
+    let mut decoder = Decoder::default();
     let entry = format!("447f{}{}", "a11e", "61".repeat(4000));
     assert!(decode(&mut decoder, &entry).is_some());
     assert!(!decoder.decode(&[0xbe; 15]).unwrap().is_too_large());
@@ -58,7 +58,7 @@ fn a_small_block_cannot_expand_without_bound() {
 
 #[test]
 fn an_encoded_header_is_decoded_to_itself_and_leaves_the_table_empty() {
-    let mut decoder = Decoder::new();
+    let mut decoder = Decoder::default();
     let values = [0, 1, 126, 127, 128, 254, 255, 20_000].map(|length| "v".repeat(length));
     for (name, known) in STATIC.into_iter().chain([("x-other", "")]) {
         for value in values.iter().map(String::as_str).chain([known]) {
@@ -74,25 +74,4 @@ fn an_encoded_header_is_decoded_to_itself_and_leaves_the_table_empty() {
         }
     }
     assert!(decoder.entries.is_empty());
-}
-
-#[test]
-fn any_block_is_refused_or_decoded_to_headers_that_survive_a_round_trip() {
-    let (mut random, mut decoded) = (StdRng::seed_from_u64(1), 0);
-    let mut decoder = Decoder::new();
-    for _ in 0..100_000 {
-        // Small indexes and lengths make valid blocks likely.
-        let byte = |_| random.random::<u8>() & *[0xff, 0xc3, 0x03].choose(&mut random).unwrap();
-        let block = Vec::from_iter((0..8).map(byte));
-        let Some(list) = decoder.decode(&block) else {
-            decoder = Decoder::new();
-            continue;
-        };
-        let mut encoded = Vec::new();
-        list.iter().for_each(|it| it.encode(&mut encoded));
-        let again = Decoder::new().decode(&encoded).unwrap();
-        assert!(again.iter().eq(list.iter()), "{block:02x?}");
-        decoded += 1;
-    }
-    assert!(decoded > 1000, "only {decoded} blocks were valid");
 }
