@@ -70,7 +70,7 @@ async fn preview(arguments: &arguments::Preview) -> Result<Answer, Answer> {
     let mut present = Present::read(&sources.objects, arguments.namespace.as_deref()).await?;
     if arguments.filename.is_empty() && arguments.delete.is_empty() && !present.switches_on {
         return Err(Answer::usage(
-            "The change is missing; add -f or --delete. --set alone is a change only if it switches ciliumPolicies to enforce in a cluster.",
+            "The change is missing; add -f or --delete. --set ciliumPolicies=enforce alone is a change only in a cluster whose weft reports these policies. Elsewhere they already count as enforced.",
         ));
     }
     let mut change = Change {

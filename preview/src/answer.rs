@@ -144,7 +144,7 @@ impl<'a> Preview<'a> {
         let mut doubts = self.doubts(&ends, guard);
         // The replay of requests removes the doubts about HTTP rules for recorded connections.
         let has_doubts = doubts.about(false).count() > 0;
-        doubts.add_requests(&situations.filters, &ends.rules);
+        doubts.add_filters(&situations.filters, &ends.rules);
         add_doubts(&mut report, &doubts, guard);
         let unjudged = BTreeSet::from_iter(doubts.about(true).chain(&doubts.of_closing));
         let mut facts = json!({"objects": self.edits.len(), "not_compared": unjudged});
@@ -276,7 +276,7 @@ fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
         let summary = format!("No pod is in the namespace of {}.", list(idle));
         report.warning(
             &summary,
-            &["If the file names no namespace, add -n NAMESPACE."],
+            &["For a file that names no namespace, add -n NAMESPACE."],
         );
     }
 }

@@ -86,22 +86,20 @@ impl Doubts {
         self.of_all.iter().chain(own)
     }
 
-    /// Adds the HTTP rules that open connections have only before the change, and only after it.
-    pub(crate) fn add_requests(&mut self, [old, new]: &[BTreeSet<usize>; 2], rules: &Rules) {
-        for (doubts, changed, effect) in [
-            (
-                &mut self.of_opening,
-                old,
-                "may no longer deny some HTTP requests",
-            ),
-            (
-                &mut self.of_closing,
-                new,
-                "may deny HTTP requests that pass today",
-            ),
-        ] {
-            let names = changed.iter().map(|it| rules.all[*it].name());
-            doubts.extend(names.map(|name| format!("{name}, {effect}.")));
+    /// Adds the HTTP and DNS rules that limit open connections only before the change, and only
+    /// after it.
+    pub(crate) fn add_filters(&mut self, changed: &[BTreeSet<usize>; 2], rules: &Rules) {
+        for (is_new, changed) in [false, true].into_iter().zip(changed) {
+            for rule in changed.iter().map(|it| &rules.all[*it]) {
+                let (doubts, effect) = match (is_new, rule.is_proxied()) {
+                    (false, true) => (&mut self.of_opening, "no longer deny some HTTP requests"),
+                    (false, false) => (&mut self.of_opening, "no longer deny some DNS queries"),
+                    (true, true) => (&mut self.of_closing, "deny HTTP requests that pass today"),
+                    // The record has no names of queries, so no replay can show that none breaks.
+                    (true, false) => (&mut self.of_all, "deny DNS queries that pass today"),
+                };
+                doubts.push(format!("{}, may {effect}.", rule.name()));
+            }
         }
     }
 

@@ -224,6 +224,18 @@ impl Rule {
         rules.filter(|_| limits_requests(&self.row))
     }
 
+    /// Returns the names of the DNS queries that the ACL allows, if it limits them.
+    pub(crate) fn queries(&self) -> Option<&str> {
+        let names = self.row.external_ids.get(cilium::QUERIES);
+        names.filter(|_| self.allows())
+    }
+
+    /// Returns whether it may deny the DNS queries whose names no rule allows.
+    pub(crate) fn denies_other_queries(&self) -> bool {
+        let is_baseline = self.row.tier == i64::from(tier::BASELINE);
+        self.is_egress() && self.denies() && (is_baseline || cilium::isolates(&self.row))
+    }
+
     /// Returns `NetworkPolicy shop/db, ingress[0]`. The rule that isolates pods has no number.
     pub(crate) fn name(&self) -> String {
         let direction = if self.is_egress() {

@@ -74,8 +74,8 @@ pub(crate) struct Situations<'a> {
     /// The same as if each range had the opposite verdict before the change. So each closes or
     /// opens, and has the reason of its verdict after the change.
     pub(crate) verdicts: Vec<Vec<(Ports, Shift)>>,
-    /// The HTTP rules that an open connection has only before the change, and only after it, as
-    /// positions among all rules.
+    /// The HTTP and DNS rules that limit an open connection only before the change, and only after
+    /// it, as positions among all rules.
     pub(crate) filters: [BTreeSet<usize>; 2],
     /// For each situation, the ranges that stay open, with their HTTP rules.
     pub(crate) proxied: Vec<Vec<(Ports, Proxied)>>,
@@ -199,17 +199,22 @@ impl<'a> Situations<'a> {
         }
     }
 
-    /// Returns the HTTP rules that the fates of the described pair have met, and notes those that
-    /// only one has.
+    /// Returns the HTTP rules that the fates of the described pair have met, and notes the filters
+    /// that only one has.
     fn compare_filters(&mut self, fates: &[Fate; 2]) -> Proxied {
         let rules = &self.ends.rules.all;
-        let proxied = [0, 1].map(|world| {
+        let deciding = |world: usize| {
             let met = self.met[world].iter().copied();
-            let met = met.filter(|it| fates[world].acls.contains(&rules[*it].row.uuid));
-            Vec::from_iter(met.filter(|it| rules[*it].is_proxied()))
+            met.filter(move |it| fates[world].acls.contains(&rules[*it].row.uuid))
+        };
+        let proxied = [0, 1].map(|it| deciding(it).filter(|it| rules[*it].is_proxied()).collect());
+        let filters = [0, 1].map(|world| {
+            let is_isolated = (self.met[world].iter()).any(|it| rules[*it].denies_other_queries());
+            Vec::from_iter(deciding(world).filter_map(|it| {
+                let queries = rules[it].queries().filter(|_| is_isolated);
+                Some((it, rules[it].requests().or(queries)?))
+            }))
         });
-        let limiting = |it: &usize| Some((*it, rules[*it].requests()?));
-        let filters = (proxied.each_ref()).map(|it| Vec::from_iter(it.iter().filter_map(limiting)));
         for (own, other) in [(0, 1), (1, 0)] {
             let is_kept = |text| filters[other].iter().any(|it| it.1 == text);
             let changed = filters[own].iter().filter(|it| !is_kept(it.1));

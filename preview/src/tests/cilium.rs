@@ -372,3 +372,37 @@ fn guards_see_http_rules_that_an_open_connection_gains_or_loses() {
         }
     }
 }
+
+#[test]
+fn a_policy_that_starts_or_lifts_the_dns_filter_of_another_is_a_doubt() {
+    let filter = cilium(
+        "enableDefaultDeny: {egress: false}, egress: [{toPorts: [{ports: [{port: '53', protocol: UDP}], rules: {dns: [{matchName: example.com}]}}]}]",
+    );
+    let policy = |name: &str, protocol: &str| {
+        format!(
+            "{{kind: NetworkPolicy, metadata: {{name: {name}}}, spec: {{podSelector: {{}}, policyTypes: [Egress], egress: [{{ports: [{{protocol: {protocol}}}]}}]}}}}"
+        )
+    };
+    let isolated = format!("{filter}\n---\n{}", policy("tcp", "TCP"));
+    let guard = Guard {
+        closing: false,
+        opening: true,
+    };
+    for (before, change, effect) in [
+        (&filter, policy("tcp", "TCP"), Some("may deny DNS queries")),
+        (
+            &isolated,
+            policy("udp", "UDP"),
+            Some("may no longer deny some DNS"),
+        ),
+        (&isolated, policy("sctp", "SCTP"), None),
+        (&filter, policy("udp", "UDP"), None),
+    ] {
+        let cluster = shop(before);
+        let answer = Preview::new(&cluster, apply(&change)).answer(&Record::None, guard, &[]);
+        let text = answer.text(Layout::default());
+        let expected = effect.map(|it| format!("CiliumNetworkPolicy shop/p, egress[0], {it}"));
+        let holds = expected.map_or(!text.contains("DNS"), |it| text.contains(&it));
+        assert!(holds, "{change}:\n{text}");
+    }
+}
