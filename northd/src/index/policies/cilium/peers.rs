@@ -78,7 +78,11 @@ impl RuleReader<'_, '_> {
                 (_, Some(kind @ ("Endpoints" | "Entities" | "CIDR" | "CIDRSet" | "Nodes"))) => kind,
                 (_, Some(kind @ "Services")) if !list.is_ingress => kind,
                 (_, Some(kind @ "FQDNs")) if !list.is_ingress && !list.denies => kind,
-                (_, Some("Groups" | "Requires")) => {
+                (_, Some("Requires")) => {
+                    let message = "is not served by weft, and does not limit other rules; add its labels to the selectors of those";
+                    return self.reading.reject(field, message);
+                }
+                (_, Some("Groups")) => {
                     let message = "is not served by weft; name networks or endpoints instead";
                     return self.reading.reject(field, message);
                 }

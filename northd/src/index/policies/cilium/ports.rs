@@ -142,7 +142,7 @@ impl RuleReader<'_, '_> {
             let ports = self.port_list(&format!("{field}.ports"), part(entry, "ports"))?;
             let served = all.served.get_or_insert_default();
             match unserved(entry, list) {
-                Ok(None) => {
+                Ok(unserved) if unserved.is_empty() => {
                     if let Some(entries) = self.requests(&field, entry, &ports)? {
                         all.proxied.push((at, ports, entries));
                     } else if let Some(patterns) = self.queries(&field, list, entry)? {
@@ -151,9 +151,10 @@ impl RuleReader<'_, '_> {
                         served.extend(ports);
                     }
                 }
-                Ok(Some((below, message))) => {
+                Ok(unserved) => {
                     all.refused.extend(ports);
-                    notices.push((format!("{field}.{below}"), message));
+                    let unserved = unserved.into_iter();
+                    notices.extend(unserved.map(|(below, it)| (format!("{field}.{below}"), it)));
                 }
                 Err(below) => {
                     let message = "is unknown here; correct or remove it";
@@ -241,9 +242,9 @@ impl RuleReader<'_, '_> {
     }
 }
 
-/// Returns a field of an entry of `toPorts` that weft cannot enforce, with the reason. An error is
-/// the path of an unknown field.
-fn unserved(entry: &Value, list: List) -> Result<Option<(String, &'static str)>, String> {
+/// Returns the fields of an entry of `toPorts` that weft cannot enforce, with the reasons. An error
+/// is the path of an unknown field.
+fn unserved(entry: &Value, list: List) -> Result<Vec<(String, &'static str)>, String> {
     let rules = part(entry, "rules");
     let has_rules = rules.is_object() && !list.denies;
     let own = entry.as_object().into_iter().flatten();
@@ -254,7 +255,7 @@ fn unserved(entry: &Value, list: List) -> Result<Option<(String, &'static str)>,
         .flatten()
         .filter(|_| has_rules);
     let inner = inner.map(|(key, value)| (format!("rules.{key}"), value));
-    let mut found = None;
+    let mut found = Vec::new();
     for (path, value) in own.map(|(key, value)| (key.clone(), value)).chain(inner) {
         let entries = value.as_array().map(Vec::as_slice);
         let reason = match path.as_str() {
@@ -265,7 +266,7 @@ fn unserved(entry: &Value, list: List) -> Result<Option<(String, &'static str)>,
             "terminatingTLS" | "originatingTLS" | "serverNames" => "weft reads no TLS",
             _ => return Err(path),
         };
-        found = found.or(Some((path, reason)));
+        found.push((path, reason));
     }
     Ok(found)
 }

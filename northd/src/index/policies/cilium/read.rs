@@ -114,9 +114,11 @@ impl RuleReader<'_, '_> {
         let pods = self.subject(field, selector);
         let is_valid = self.reading.problems.len() == before;
         if pods.is_none() && is_valid {
-            let message = format!(
-                "can match no pod{IGNORED}; check its namespace, and the setting clusterName"
-            );
+            let advice = match selector.to_string().contains("\"reserved:") {
+                true => "weft has none of Cilium's reserved endpoints",
+                false => "check its namespace, and the setting clusterName",
+            };
+            let message = format!("can match no pod{IGNORED}; {advice}");
             self.reading.refuse(field, message);
         }
         if let Some(pods) = pods.as_ref().filter(|_| !is_valid) {

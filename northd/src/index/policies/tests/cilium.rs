@@ -365,3 +365,12 @@ fn pods_with_equal_labels_and_other_accounts_have_other_identities() {
         "{a:?} {b:?} {c:?}"
     );
 }
+
+#[test]
+fn each_unserved_field_of_an_entry_is_named() {
+    let entry = "{ports: [{port: '443'}], terminatingTLS: {a: b}, originatingTLS: {a: b}}";
+    let found = messages(&cluster(&format!("egress: [{{toPorts: [{entry}]}}]")));
+    for field in ["terminatingTLS", "originatingTLS"] {
+        assert!(found.iter().any(|it| it.contains(field)), "{found:?}");
+    }
+}
