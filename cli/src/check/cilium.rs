@@ -41,6 +41,7 @@ pub(super) fn check(cluster: &Cluster, values: &mut Values, report: &mut Report)
     if is_enforced && values.get("config.migrateFrom").is_some() {
         warn_of_proxies(cluster, report);
     }
+    warn_of_dns_over_tcp(cluster, report);
     let problems = problems(cluster, features);
     let (ignored, refused): (Vec<_>, Vec<_>) =
         (problems.iter()).partition(|it| CiliumFinding::of(it) == Some(CiliumFinding::Ignored));
@@ -97,9 +98,7 @@ fn follow_settings(cluster: &Cluster, values: &mut Values, report: &mut Report) 
 
 /// Reports the policies whose HTTP rules need a further step in a migration.
 fn warn_of_proxies(cluster: &Cluster, report: &mut Report) {
-    let policies = cluster.cilium.iter().filter(|it| has_http_rules(it));
-    // A cluster-wide policy has no namespace.
-    let names = list(policies.map(|it| full_name(it).trim_start_matches('/').to_owned()));
+    let names = policies_with(cluster, |it| !items(it, "/rules/http").is_empty());
     if !names.is_empty() {
         report.warning(
             &format!("During the migration, the HTTP rules of {names} need a proxy on a node that has moved."),
@@ -112,11 +111,31 @@ fn warn_of_proxies(cluster: &Cluster, report: &mut Report) {
     }
 }
 
-fn has_http_rules(policy: &Value) -> bool {
-    let specs = items(policy, "/specs").iter().chain(policy.get("spec"));
-    let rules = specs.flat_map(|it| items(it, "/ingress").iter().chain(items(it, "/egress")));
-    let mut ports = rules.flat_map(|it| items(it, "/toPorts"));
-    ports.any(|it| !items(it, "/rules/http").is_empty())
+/// Reports the DNS rules with names whose ports include TCP.
+fn warn_of_dns_over_tcp(cluster: &Cluster, report: &mut Report) {
+    let names = policies_with(cluster, |entry| {
+        let (names, mut ports) = (items(entry, "/rules/dns"), items(entry, "/ports").iter());
+        !names.is_empty()
+            && names.iter().all(|it| text(it, "/matchPattern") != "*")
+            && ports.any(|it| !text(it, "/protocol").eq_ignore_ascii_case("UDP"))
+    });
+    if !names.is_empty() {
+        report.warning(
+            &format!("The DNS rules of {names} allow their names only over UDP."),
+            &["Clients use TCP for large answers. To allow that for all names, add a rule for the TCP port without rules.dns."],
+        );
+    }
+}
+
+/// Lists the policies that have such an entry in `toPorts`.
+fn policies_with(cluster: &Cluster, is_wanted: fn(&Value) -> bool) -> String {
+    let policies = cluster.cilium.iter().filter(|policy| {
+        let specs = items(policy, "/specs").iter().chain(policy.get("spec"));
+        let rules = specs.flat_map(|it| items(it, "/ingress").iter().chain(items(it, "/egress")));
+        rules.flat_map(|it| items(it, "/toPorts")).any(is_wanted)
+    });
+    // A cluster-wide policy has no namespace.
+    list(policies.map(|it| full_name(it).trim_start_matches('/').to_owned()))
 }
 
 /// Returns the problems that the objects have while they are enforced.

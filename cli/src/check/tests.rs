@@ -674,3 +674,24 @@ fn a_migration_with_enforced_http_rules_gets_a_warning_with_the_further_step() {
         assert!(!text.contains("need a proxy"), "{set}:\n{text}");
     }
 }
+
+#[test]
+fn dns_rules_with_names_for_tcp_get_a_warning() {
+    fn policies(cluster: &mut Cluster) {
+        let all = [
+            ("any", "ANY", "*.a"),
+            ("udp", "UDP", "*.a"),
+            ("open", "ANY", "*"),
+        ];
+        cluster.cilium.extend(all.map(|(name, protocol, pattern)| {
+            let ports = json!([{"port": "53", "protocol": protocol}]);
+            let entry = json!({"ports": ports, "rules": {"dns": [{"matchPattern": pattern}]}});
+            json!({
+                "apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy",
+                "metadata": {"name": name, "namespace": "shop"},
+                "spec": {"endpointSelector": {}, "egress": [{"toPorts": [entry]}]},
+            })
+        }));
+    }
+    assert_answers(&[(policies, "", Exit::Fine, "DNS rules of shop/any allow")]);
+}
