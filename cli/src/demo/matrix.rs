@@ -76,6 +76,10 @@ pub(super) fn summary(report: &Report, colour: Colour) -> String {
         text +=
             &format!("{total} probes of Services: {reached} reached, {silent} not; {verdict}\n");
     }
+    if report.skips_cilium {
+        let line = "Cilium's policies were not enforced; weft preview and weft assert judge them with --manifests.";
+        text += &(colour.paint(Tone::Notice, line) + "\n");
+    }
     for refusal in &report.refused {
         let line = format!("refused: {}", printable(refusal, REFUSAL_MAX));
         text += &(colour.paint(Tone::Bad, line) + "\n");

@@ -133,12 +133,9 @@ impl WeftRun {
         warnings_in(&self.log)
     }
 
-    /// Returns a line for each file, object or field that it has refused. Kinds and annotations
-    /// that it only ignores do not count.
-    pub(super) async fn refusals(&self) -> Result<Vec<String>> {
-        let mut problems = status::read(&self.status_socket).await?.0.problems;
-        problems.retain(|line| !weft_northd::internal::is_ignored(line));
-        Ok(problems)
+    /// Returns a line for each file, object or field that it has refused or ignores.
+    pub(super) async fn problems(&self) -> Result<Vec<String>> {
+        Ok(status::read(&self.status_socket).await?.0.problems)
     }
 
     /// Waits until every node has the flows for the current database, as `ovn-nbctl --wait=hv sync`

@@ -24,6 +24,9 @@ pub(super) struct Report {
     /// A line for each file, object or field of the manifests that weft has refused.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<String>,
+    /// True if the manifests have policies of Cilium, which the demo does not enforce.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skips_cilium: bool,
     /// True if every row is as expected, nothing was refused, and the run was complete.
     pub ok: bool,
     /// Error that ended the run early, if any.

@@ -33,6 +33,8 @@ use weft_fabric::{
     switch::{changed, flows},
 };
 use weft_northd::index::Object;
+use weft_northd::internal::is_ignored;
+use weft_schema::internal::kinds::NOT_SWITCHED_ON;
 use weft_schema::nb::{Shown, show};
 
 use super::{
@@ -249,8 +251,10 @@ impl Stages<'_> {
         let begin = Instant::now();
         self.weft.settle().await?;
         progress.done("flows", begin.elapsed(), "acknowledged by every node");
-        let refusals = self.weft.refusals().await?;
-        self.report.refused = refusals.iter().map(|it| self.for_user(it)).collect();
+        let problems = self.weft.problems().await?;
+        self.report.skips_cilium = problems.iter().any(|it| it.contains(NOT_SWITCHED_ON));
+        let refusals = problems.iter().filter(|it| !is_ignored(it));
+        self.report.refused = refusals.map(|it| self.for_user(it)).collect();
         self.warn();
         self.report.pods = facts
             .keys()
@@ -277,7 +281,8 @@ impl Stages<'_> {
     /// Prints the new warnings of weft.
     fn warn(&mut self) {
         for line in self.weft.warnings() {
-            if self.warned.insert(line.clone()) {
+            // The result has a line for these, with advice that fits the demo.
+            if !line.contains(NOT_SWITCHED_ON) && self.warned.insert(line.clone()) {
                 self.progress.notice(&self.for_user(&line));
             }
         }
