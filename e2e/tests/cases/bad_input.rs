@@ -192,6 +192,7 @@ pub(super) async fn a_demo_with_refused_manifests_probes_the_good_ones_and_fails
     // Two namespaces use the cluster router: `named` explicitly, `other` by default. The subnet of
     // `full` is too small for its pods.
     let text = "kind: ConfigMap\nmetadata: {name: only-ignored}\n---\n\
+        apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {name: closed, namespace: named}\nspec: {endpointSelector: {}, egress: [{}]}\n---\n\
         kind: Namespace\nmetadata: {name: named, annotations: {weft.dev/router: cluster}}\n---\n\
         kind: Namespace\nmetadata: {name: full, annotations: {weft.dev/router: full, weft.dev/subnets: 10.0.0.0/30}}\n---\n\
         kind: Pod\nmetadata: {name: a, namespace: named}\nspec: {containers: [{name: main, ports: [{containerPort: 80}]}]}\n---\n\
@@ -221,6 +222,7 @@ pub(super) async fn a_demo_with_refused_manifests_probes_the_good_ones_and_fails
         status == 1 && report["ok"] == false && report["error"].is_null(),
         "{status}: {report:#}\n{stderr}"
     );
+    ensure!(report["skips_cilium"] == true, "{report:#}");
     let refused = report["refused"].as_array().context("refused")?;
     let refused = Vec::from_iter(refused.iter().filter_map(Value::as_str));
     ensure!(
