@@ -1,7 +1,7 @@
 //! Pods with real HTTP programs: a server behind a Service, and two clients.
 //!
-//! The client `near` is on the server's node, and `far` is on another. A *target* is one of the
-//! server's four addresses: those of the pod and of the Service, in both families.
+//! The client `http-near` is on the server's node, and `http-far` is on another. A *target* is one
+//! of the server's four addresses: those of the pod and of the Service, in both families.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, Stdio};
@@ -31,8 +31,8 @@ impl<'a> Pods<'a> {
         let client = |name, node| CLIENT.replace("NAME", name).replace("NODE", node);
         let manifests = [
             SERVER.replace("NODE", &near.node),
-            client("near", &near.node),
-            client("far", &far.node),
+            client("http-near", &near.node),
+            client("http-far", &far.node),
         ];
         cluster.apply(&manifests.join("---").replace("IMAGE", CLIENTS_IMAGE))?;
         cluster.wait("wait --for=condition=Ready pods -n shop -l http")?;
@@ -130,7 +130,7 @@ impl<'a> Pods<'a> {
     }
 }
 
-const CLIENTS: [&str; 2] = ["near", "far"];
+const CLIENTS: [&str; 2] = ["http-near", "http-far"];
 /// The output of `clients.py tour` for a target. OWN is the client's address, as the server sees
 /// it. With `connects=0`, curl has used the connection of the denied request again.
 const TOUR: &str = "
