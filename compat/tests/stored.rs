@@ -7,6 +7,7 @@
 //! | `northbound.db` | the database file, with the port of a pod |
 //!
 //! `record.json` has the ConfigMaps in which two replicas of a later version store connections.
+//! `http.json` has one with requests, and the ConfigMap of the HTTP rules.
 //!
 //! Must not: change the files. Clusters contain them.
 
@@ -26,6 +27,7 @@ use weft_controller::chassis::{Chassis, Configuration as ChassisConfiguration, E
 use weft_northd::index::{self, Index, NbRow, Object};
 use weft_operator::{Acknowledged, Candidate, Configuration, Settings, Standing, Trust, run_setup};
 use weft_ovsdb::{Datum, Row, RowChange, Stored};
+use weft_requests::internal::{Field, Rules, Table, normalise};
 use weft_schema::{nb, service};
 
 use api_server::ApiServer;
@@ -55,6 +57,45 @@ async fn the_stored_record_keeps_its_lines_and_its_start() {
     assert_eq!(burst.map(|it| (&*it.to.name, it.count)), Some(("db", 403)));
     assert_eq!(record.coverage.since_ms, Some(1_798_747_285_436));
     assert!(record.coverage.all_gaps().is_empty());
+}
+
+#[tokio::test]
+async fn the_stored_record_keeps_its_requests() {
+    let client = ApiServer::with(include_str!("stored/http.json")).client();
+    let record = weft_replica::internal::stored_connections(client, NAMESPACE).await;
+    let record = record.expect("a record");
+    let mut pairs = record.requests.iter();
+    let pair = pairs.find(|it| it.from.name == "far" && it.port == 8080);
+    let pair = serde_json::to_value(pair.expect("a pair")).expect("JSON");
+    let lines = pair["ingress"].as_array().expect("lines");
+    let count = |path: &str, status: u16| -> u64 {
+        let lines = lines.iter().filter(|it| it["path"] == path);
+        let lines = lines.filter(|it| it["method"] == "GET" && it["status"] == status);
+        lines.filter_map(|it| it["count"].as_u64()).sum()
+    };
+    assert_eq!((count("/allowed", 200), count("/denied", 403)), (7, 5));
+}
+
+#[test]
+fn the_stored_http_rules_keep_their_verdicts() {
+    let map = ApiServer::with(include_str!("stored/http.json"))
+        .get("/api/v1/namespaces/weft-system/configmaps/weft-http-rules");
+    let text = map["data"]["rules.json"].as_str().expect("a document");
+    let rules = Rules::from_json(text).expect("rules");
+    let (table, problems) = Table::compile(&rules, &Table::default());
+    assert!(problems.is_empty(), "{problems:?}");
+    let (ingress, egress) = (3_157_423_900, 3_276_684_480);
+    for (ticket, method, path, is_allowed) in [
+        (ingress, "GET", "/allowed", true),
+        (ingress, "PUT", "/allowed", false),
+        (ingress, "PUT", "/egress", false),
+        (egress, "PUT", "/egress", true),
+    ] {
+        let (name, value) = ("Host", b"http");
+        let request = normalise(method, path, vec![Field { name, value }]).expect("a request");
+        let verdict = table.allows(ticket, &request);
+        assert_eq!(verdict, Some(is_allowed), "{ticket} {method} {path}");
+    }
 }
 
 #[test]
