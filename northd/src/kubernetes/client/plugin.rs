@@ -14,7 +14,7 @@ use http::{Request, StatusCode};
 use k8s_openapi::ByteString;
 use k8s_openapi::jiff::Timestamp;
 use kube::client::Body;
-use kube::config::{AuthInfo, ExecConfig, ExecInteractiveMode};
+use kube::config::{ExecConfig, ExecInteractiveMode};
 use serde_json::{Value, json};
 use tokio::{process::Command, sync::Mutex, time::timeout};
 use tower::BoxError;
@@ -62,18 +62,13 @@ impl Plugin {
             format!("credential plugin {program:?}: {error}; check that kubectl works")
         })?;
         let text = |key| status.get(key).and_then(Value::as_str);
-        let encoded = |key| text(key).map(|it| ByteString(it.into()));
-        let given: AuthInfo = serde_json::from_value(json!({
-            "token": text("token"),
-            "client-certificate-data": encoded("clientCertificateData"),
-            "client-key-data": encoded("clientKeyData"),
-        }))?;
+        let base64 = |key| Some(json!(ByteString(text(key)?.into())).as_str()?.to_owned());
         let mut config = self.config.clone();
         let user = &mut config.auth_info;
-        (user.exec, user.token) = (None, given.token);
-        if given.client_key_data.is_some() {
-            user.client_certificate_data = given.client_certificate_data;
-            user.client_key_data = given.client_key_data;
+        (user.exec, user.token) = (None, text("token").map(Into::into));
+        if let Some(key) = base64("clientKeyData") {
+            user.client_certificate_data = base64("clientCertificateData");
+            user.client_key_data = Some(key.into());
         }
         let client = transport::client(&config)?;
         let expiry = text("expirationTimestamp").and_then(|it| it.parse().ok());
