@@ -170,7 +170,7 @@ fn northd_config(network: &Network, source: &Source) -> Result<(index::Config, F
         }
     }
     network.read(&mut values).map_err(Error::msg)?;
-    values.check_encryption().map_err(Error::msg)?;
+    values.check().map_err(Error::msg)?;
     let mut index = index::Config {
         load_balancer_pool: values.load_balancer_pools,
         external_cidrs: values.external_cidrs,

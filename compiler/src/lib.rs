@@ -80,6 +80,7 @@ pub mod internal {
     pub use crate::guest::dns::model::DnsRecord;
     pub use crate::guest::dns::reply::{dns_reply, to_dns_client};
     pub use crate::legacy::directives::directive_of;
+    pub use crate::network::unit::covered::has_tunnels;
     pub use crate::network::unit::responder::back_to_asker;
     pub use crate::network::unit::virtual_port::read_virtual_parent;
     pub use crate::output::compilation::change::NodeUpdate;

@@ -38,6 +38,7 @@ use weft_compiler::internal::{MirrorTunnels, Uplinks, Watches};
 use weft_compiler::{NodeName, Ofport, pipeline};
 use weft_inspect::internal::Fault;
 use weft_ovsdb::{MonitorTable, Operation};
+use weft_schema::internal::cover::Reported;
 use weft_schema::internal::encryption::Step;
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 use weft_schema::{Table, keys};
@@ -66,6 +67,7 @@ mod link;
 mod mirror;
 mod offer;
 mod patch;
+mod reports;
 mod rows;
 mod watch;
 
@@ -382,6 +384,11 @@ impl Chassis {
     /// Returns what the node's database shows about encryption.
     pub(crate) fn readiness(&self) -> Readiness {
         encryption::read(&self.rows)
+    }
+
+    /// Returns the changed reports about pods of another pod network. `node` is this node's name.
+    pub(crate) fn take_reports(&mut self, node: &str) -> Vec<Reported> {
+        self.claims.reports.take(node)
     }
 
     /// Returns what the node offers to a cloud management system.

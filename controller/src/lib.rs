@@ -114,6 +114,9 @@ pub struct Config {
     /// Receives the changes for a southbound view.
     #[doc(hidden)]
     pub southbound: Option<southbound::Southbound>,
+    /// Receives what nodes report about the pods of another pod network.
+    #[doc(hidden)]
+    pub pod_reports: Option<node::PodReports>,
     /// Idle time after which a node is probed. The session ends after a silence of twice this time
     /// over OVSDB, and of five times this time over OpenFlow.
     pub probe: Duration,
@@ -143,6 +146,7 @@ impl Config {
             inheritance: None,
             next_hops: None,
             southbound: None,
+            pod_reports: None,
             probe: PROBE,
             tls: None,
             record: None,

@@ -222,6 +222,7 @@ struct Main {
     /// Number of starts of nodes' tasks. Reports carry it, so those of stopped tasks are ignored.
     incarnations: u64,
     recorder: Option<Recorder>,
+    pod_reports: Option<crate::node::PodReports>,
     probe: Duration,
     tls: Option<Tls>,
     reports: mpsc::Sender<NodeReport>,
@@ -282,6 +283,7 @@ impl Main {
             leaving: JoinSet::new(),
             incarnations: 0,
             recorder,
+            pod_reports: config.pod_reports.clone(),
             probe: config.probe,
             tls: config.tls.clone(),
             reports,
@@ -582,6 +584,7 @@ impl Main {
                 tls: self.tls.as_ref(),
                 shared: &self.shared,
                 reports_offers,
+                pod_reports: self.pod_reports.as_ref(),
             },
         );
         self.nodes.insert(node.clone(), tasks);

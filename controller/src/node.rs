@@ -163,7 +163,11 @@ pub(crate) struct SessionSettings<'a> {
     pub(crate) shared: &'a Shared,
     /// True if the tasks send [`Report::Offer`].
     pub(crate) reports_offers: bool,
+    pub(crate) pod_reports: Option<&'a PodReports>,
 }
+
+/// The way to northd for what nodes report about the pods of another pod network.
+pub(crate) type PodReports = mpsc::Sender<Vec<weft_schema::internal::cover::Reported>>;
 
 /// OpenFlow ports, each with the receiver of its counters.
 type TrafficRequests = Vec<(u32, oneshot::Sender<Traffic>)>;
@@ -219,6 +223,7 @@ impl NodeTasks {
             of_task(Side::Ovsdb),
         );
         chassis.reports_offers = settings.reports_offers;
+        chassis.pod_reports = settings.pod_reports.cloned();
         tasks.spawn(Box::new(chassis).run().instrument(span));
         if spec.charge.is_ours() {
             let span = tracing::info_span!("openflow", %node);

@@ -242,6 +242,13 @@ impl Loop {
         if port.options.contains_key(IFACE_IDS) {
             return None;
         }
+        // Another pod network attaches this pod.
+        if port
+            .options
+            .contains_key(weft_schema::internal::cover::OPTION)
+        {
+            return None;
+        }
         // Secondary interfaces are attached together with the pod's first one.
         let pod = id(keys::POD).filter(|pod| !pod.contains('/'))?;
         Some(Wanted {

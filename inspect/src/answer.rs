@@ -7,6 +7,7 @@
 
 mod changes;
 pub(crate) mod connections;
+mod covered;
 mod doctor;
 mod edge;
 mod exam;

@@ -6,6 +6,7 @@
 //! A *binding* gives the node and the OpenFlow port of a logical port's interface. Each applied
 //! update is also described in a sentence for `weft changes`.
 
+mod covered;
 mod gateways;
 mod grid;
 pub(crate) mod names;

@@ -292,6 +292,9 @@ impl Observer {
         {
             snapshot.network.addresses = self.holders.all(|name| self.is_reachable(name));
         }
+        if let Query::Status | Query::Exam(Exam::Doctor(..)) = query {
+            snapshot.network.uncovered = self.directory.uncovered();
+        }
         match (query, compiler) {
             (Query::Status, _) => {
                 self.count_pods(&mut snapshot);

@@ -234,6 +234,10 @@ fn locate(compiler: &Compiler, port: &PortRow) -> Result<(DatapathRef, NodeName)
             let end = format!("Not known: {name} has no node of its own.");
             return Unsent::open(end, place);
         }
+        if weft_schema::internal::cover::is_beside(port) {
+            let end = format!("Not known: {name} is not covered, so no switch sees what it sends.");
+            return Unsent::open(end, "For the remedy, run: weft status");
+        }
         let node = port
             .options
             .get(keys::REQUESTED_CHASSIS)

@@ -48,6 +48,7 @@ pub(crate) mod explain;
 mod ipam;
 pub(crate) mod objects;
 pub(crate) mod policies;
+mod policy_only;
 mod problems;
 pub(crate) mod resource;
 pub(crate) mod row;
@@ -66,6 +67,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
+use weft_schema::internal::cover::{self, NEEDS_FULL_MODE, Report, Reported};
 use weft_schema::internal::settings::{Features, ProxyNeeds, SetupNeeds};
 
 use self::edge::bgp::Bgp;
@@ -302,6 +304,7 @@ impl Index {
     /// Confirms that a note was written to its object.
     pub fn noted(&mut self, note: &Note) {
         match note.object.kind.as_str() {
+            "Pod" if note.key == cover::ANNOTATION => self.addresses.reports.store(note),
             "Pod" => match self.machines.store(note) {
                 Some(machine) => self.apply_machine(&machine),
                 None => self.pods.store(note),
@@ -313,6 +316,18 @@ impl Index {
             "Service" => self.services.store(note),
             _ => {}
         }
+    }
+
+    /// Takes what a node reports about a pod of another pod network.
+    pub(crate) fn hear(&mut self, reported: Reported) {
+        if self.settings.features.is_policy_only {
+            self.addresses.reports.hear(reported);
+        }
+    }
+
+    /// Adds the reports that ports had before a restart, each with the UID of its pod.
+    pub(crate) fn restore_reports(&mut self, reports: Vec<(Uuid, (Arc<str>, Report))>) {
+        self.addresses.reports.restore(reports);
     }
 
     /// Replaces the nodes of a cluster that has no Node objects.
@@ -364,7 +379,8 @@ impl Index {
         let labels = namespace.metadata.labels.clone().unwrap_or_default();
         self.labels.set_namespace(&name, &labels);
         self.services.read_again(Some(&name), &mut self.labels);
-        let annotations = namespace.metadata.annotations.clone().unwrap_or_default();
+        let mut annotations = namespace.metadata.annotations.clone().unwrap_or_default();
+        self.refuse_annotations(|| ObjectRef::namespace(&name), &mut annotations);
         let cluster = &self.settings.router;
         let router = annotations.get(ROUTER);
         // A *tenant* is a namespace with its own router. Its pods keep their first interface on the
@@ -393,6 +409,7 @@ impl Index {
     }
 
     fn delete_namespace(&mut self, name: &Arc<str>) {
+        self.refuse_annotations(|| ObjectRef::namespace(name), &mut BTreeMap::new());
         self.labels.remove_namespace(name);
         self.services.read_again(Some(name), &mut self.labels);
         let (first, own) = (Arc::clone(name), Arc::clone(name));
@@ -407,7 +424,12 @@ impl Index {
         let metadata = &definition.metadata;
         let name = metadata.name.as_deref().unwrap_or_default();
         if let Some(network) = NetworkId::attachment(namespace_of(metadata), name) {
-            let declared = Declaration::of_attachment(&network, &definition.spec.config);
+            let mut declared = Declaration::of_attachment(&network, &definition.spec.config);
+            if self.settings.features.is_policy_only && !matches!(declared, Declaration::None) {
+                let message = format!("a network of weft-cni {NEEDS_FULL_MODE}; remove it");
+                let problem = Diagnostic::new(definition.reference(), "spec.config", message);
+                declared = Declaration::Refused(vec![problem]);
+            }
             self.pods.mark_users_dirty(&network);
             self.networks.declare(network, declared);
         }
@@ -418,7 +440,9 @@ impl Index {
     fn apply_pod_or_launcher(&mut self, mut pod: Pod) {
         let id = pod.id();
         self.guests.complete(&id, &mut pod);
-        let machine = launcher::machine_of(&pod);
+        // Another pod network gives each launcher its own addresses.
+        let is_own = !self.settings.features.is_policy_only;
+        let machine = launcher::machine_of(&pod).filter(|_| is_own);
         if let Some(former) = self.machines.remove(&id, machine.as_ref()) {
             self.apply_machine(&former);
         }
@@ -453,6 +477,14 @@ impl Index {
         // All tables share the ID that the pod got first.
         let id = pod.id();
         let id = self.labels.id_of(&id).cloned().unwrap_or(id);
+        self.refuse_annotations(
+            || ObjectRef::pod(&id.namespace, &id.name),
+            &mut pod.annotations,
+        );
+        if self.settings.features.is_policy_only {
+            let records = self.settings.records;
+            self.addresses.reports.observe_pod(&id, Some(&pod), records);
+        }
         self.hosts.observe_pod(&id, Some(&pod));
         self.migration.observe_pod(&id, Some(&pod));
         if self.labels.of_pod(&id).is_some_and(|it| *it != pod.labels) {
@@ -461,7 +493,7 @@ impl Index {
         self.labels.set_pod(&id, &pod.labels);
         let namespace = NetworkId::Namespace(Arc::clone(&id.namespace));
         // Until its Namespace arrives, it is unknown whether the pod is a tenant's.
-        let is_early = self.settings.has_hosts()
+        let is_early = self.settings.knows_hosts()
             && self.settings.records != Records::Rows
             && !self.networks.is_declared(&namespace);
         if is_early {
@@ -480,6 +512,12 @@ impl Index {
     }
 
     fn delete_pod(&mut self, id: &PodId) {
+        self.refuse_annotations(
+            || ObjectRef::pod(&id.namespace, &id.name),
+            &mut BTreeMap::new(),
+        );
+        let records = self.settings.records;
+        self.addresses.reports.observe_pod(id, None, records);
         self.hosts.observe_pod(id, None);
         self.migration.observe_pod(id, None);
         self.labels.remove_pod(id);

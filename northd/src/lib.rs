@@ -32,6 +32,7 @@ pub mod kubernetes;
 mod legacy;
 mod northbound;
 mod problem_log;
+mod reports;
 pub mod standalone;
 
 /// Items for weft's other crates. They may change in any version.
@@ -55,6 +56,7 @@ pub mod internal {
     pub use crate::kubernetes::inventory::list_cluster;
     pub use crate::kubernetes::kubelet::api_servers_of_kubelet;
     pub use crate::kubernetes::run::{Replica, run_replica};
+    pub use crate::reports::Reports;
     pub use crate::standalone::manifest::repository::read_manifests;
     pub use crate::standalone::run::{Outputs, run_from_files};
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation};
+use weft_schema::internal::cover;
 use weft_schema::internal::live_migration::ACTIVATION_STRATEGY;
 use weft_schema::internal::{GroupRow, KeyedSet, TextMap};
 use weft_schema::nb::{LoadBalancerGroup, LogicalRouter, LogicalSwitch, LogicalSwitchPort};
@@ -142,6 +143,20 @@ impl Northbound {
             Row::LogicalSwitchPort(port) => {
                 let namespace = port.external_ids.get(keys::NAMESPACE)?;
                 Record::of_port(port, router_ports.get(namespace).copied())
+            }
+            _ => None,
+        })
+    }
+
+    /// The reports of covered pods by UUID of the port, each with the UID of its pod.
+    pub(crate) fn reports(&self) -> Vec<(Uuid, (Arc<str>, cover::Report))> {
+        self.own_rows(|row| match row {
+            Row::LogicalSwitchPort(port) => {
+                let report = port.external_ids.get(cover::REPORT)?.parse().ok()?;
+                Some((
+                    port.uuid,
+                    (port.external_ids.get(keys::UID)?.into(), report),
+                ))
             }
             _ => None,
         })

@@ -28,6 +28,7 @@ use kube::{Api, Client, Resource as _};
 use serde_json::json;
 use tokio::sync::watch;
 use tracing::{info, warn};
+use weft_schema::internal::cover::NEEDS_FULL_MODE;
 use weft_schema::internal::settings::{self, Features, Setting, Values};
 use weft_stream::internal::LastingProblems;
 
@@ -264,6 +265,12 @@ impl Settings {
         map: &ConfigMap,
     ) -> Result<Result<InForce, String>, kube::Error> {
         let checked = self.complete_and_check(data).await?;
+        // The pods and the nodes would keep what the first mode has given them.
+        if let (Ok(all), Some(Ok(before))) = (&checked, saved(map).as_ref().map(parse))
+            && all.features.is_policy_only != before.features.is_policy_only
+        {
+            return Ok(Err(OTHER_MODE.to_owned()));
+        }
         // A pool that weft does not announce may have a node's address, as with kube-vip.
         if let Ok(all) = &checked
             && all.features.announces()
@@ -422,7 +429,12 @@ fn parse(data: &Data) -> Result<Values, String> {
             read.map_err(|problem| format!("{key}: {problem}"))?;
         }
     }
-    values.check_encryption()?;
+    values.check()?;
+    // `Values` lacks this key, which only the set-up of nodes reads.
+    let blocked = data.get("blockedForPods");
+    if values.features.is_policy_only && blocked.is_some_and(|it| !it.trim().is_empty()) {
+        return Err(format!("blockedForPods {NEEDS_FULL_MODE}; remove it"));
+    }
     Ok(values)
 }
 
@@ -461,6 +473,7 @@ pub(crate) const NAME: &str = "weft";
 const IN_FORCE: &str = "weft.dev/in-force";
 /// Networks of hosts if the ConfigMap specifies none.
 const DEFAULT_JOIN: [&str; 2] = ["100.64.0.0/16", "fd77:6566:7400:1::/64"];
+const OTHER_MODE: &str = "mode: it cannot change while weft is installed; remove weft first";
 const PREVIOUS_STAYS: &str = "the previous configuration stays in force";
 const MISSING: &str = "is missing; apply weft's manifests again";
 const RETRY_PERIOD: Duration = Duration::from_secs(5);

@@ -28,6 +28,7 @@ pub(crate) mod condition;
 mod late;
 mod migration;
 mod plan;
+mod taint;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,6 +76,7 @@ pub async fn run_setup(
         migrate_from: Vec::new(),
         external: watch::channel(Some(SetupNeeds::default())).1,
         is_encrypted: false,
+        is_policy_only: false,
     };
     run_setup_in(replica, client, namespace, trust, configuration, cancel).await;
 }
@@ -94,6 +96,8 @@ pub struct SetupReplica<Needs = Vec<IpNet>> {
     pub external: watch::Receiver<Option<Needs>>,
     /// True if tunnels are encrypted, so that certificates need the addresses of their nodes.
     pub is_encrypted: bool,
+    /// True if another pod network decides whether the network of a node is available.
+    pub is_policy_only: bool,
 }
 
 /// Like [`run_setup`], in a replica that may not lead all the time.
@@ -120,6 +124,7 @@ pub async fn run_setup_in(
         addresses,
         api_servers: replica.api_servers,
         migrate_from: replica.migrate_from,
+        is_policy_only: replica.is_policy_only,
         external: replica.external,
         jobs: Api::namespaced(client.clone(), &namespace),
         templates: Api::namespaced(client.clone(), &namespace),
@@ -145,6 +150,8 @@ struct Setup<'a, Needs> {
     api_servers: Vec<String>,
     /// [`SetupReplica::migrate_from`].
     migrate_from: Vec<IpNet>,
+    /// [`SetupReplica::is_policy_only`].
+    is_policy_only: bool,
     /// [`SetupReplica::external`].
     external: watch::Receiver<Option<Needs>>,
     jobs: Api<Job>,
@@ -248,7 +255,10 @@ impl<Needs: Clone + Into<SetupNeeds>> Setup<'_, Needs> {
                 settle_at = late::after(CHECK_PERIOD);
                 continue;
             }
-            let due = boots.due(&known.nodes, &watched.all());
+            let due = match self.is_policy_only {
+                true => Vec::new(),
+                false => boots.due(&known.nodes, &watched.all()),
+            };
             let write = async {
                 // First, because the plan deletes the Jobs that show a boot to the next leader.
                 let is_recorded = condition::record(&api_nodes, &mut boots, due).await;
@@ -372,6 +382,9 @@ impl<Needs: Clone + Into<SetupNeeds>> Setup<'_, Needs> {
         watched.report_refusals(client, &refused).await;
         if refused.len() < count {
             return Ok(Next::Continue);
+        }
+        if self.is_policy_only {
+            taint::remove(&Api::all(client.clone()), nodes.values(), &plan).await?;
         }
         match (self.trust.is_changing(), plan.waiting(), refused.len()) {
             (true, ..) => self.end_change(client, &plan.missing, reports, now).await,
@@ -564,7 +577,7 @@ impl KnownNodes {
             watcher::Event::Apply(node) => {
                 let node = read(&node);
                 let before = self.nodes.insert(node.name.clone(), node.clone());
-                before.is_none_or(|before| !before.has_setup_of(&node))
+                before.is_none_or(|it| !it.has_setup_of(&node) || node.is_tainted && !it.is_tainted)
             }
             watcher::Event::Delete(node) => self.nodes.remove(&node.name_any()).is_some(),
         }

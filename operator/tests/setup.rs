@@ -107,6 +107,7 @@ impl Cluster {
         let replica = SetupReplica {
             migrate_from: Vec::new(),
             is_encrypted: false,
+            is_policy_only: false,
             external: self.objects().external.subscribe(),
             leads,
             api_servers: api_servers.into(),

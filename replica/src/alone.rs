@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
+use weft_northd::internal::Reports;
 use weft_northd::{index, kubernetes};
 use weft_ovsdb::{Access, Connection};
 use weft_schema::internal::settings::Features;
@@ -65,6 +66,7 @@ pub async fn run_alone(
     let (needs, known_needs) = watch::channel(None);
     tasks.spawn_background(proxy::report(known_needs.clone()));
     tasks.spawn_background(proxy::write_file(rules_file, known_needs));
+    let (pod_reports, reports) = Reports::channel();
     let northd = Northd {
         index: config.index,
         northbound: database.connect(),
@@ -73,9 +75,11 @@ pub async fn run_alone(
         inquiries: inspected.inquiries(),
         routes: bgp.routes,
         proxy: needs,
+        reports,
     };
     let nodes = northd.start(&mut tasks, config.source, features).await?;
     let mut controller = config.sessions.controller(nodes, config.nodes_tls);
+    controller.pod_reports = Some(pod_reports);
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
     controller.southbound = view.start(&mut tasks, link).await;
@@ -112,6 +116,7 @@ pub async fn run_northd_alone(
         inquiries: Parts::default().inquiries(),
         routes,
         proxy: watch::Sender::new(None),
+        reports: Reports::default(),
     };
     northd.start(&mut tasks, source, features).await?;
     tasks.join().await

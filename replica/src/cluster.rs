@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use weft_compiler::NodeName;
 use weft_controller::internal::Southbound;
 use weft_controller::{Others, nodes::Nodes};
-use weft_northd::internal::{Replica, connect_with_limits};
+use weft_northd::internal::{Replica, Reports, connect_with_limits};
 use weft_northd::kubernetes;
 use weft_operator::internal::{InForce, ProxyObjects, SetupReplica, run_setup_in};
 use weft_operator::{Acknowledged, Candidate, Configuration, Settings, Trust};
@@ -186,8 +186,15 @@ async fn run_parts(
         .start_operator(&mut tasks, in_force.clone(), leads.clone(), accepted)
         .await?;
     let (client, features) = (cluster.client.clone(), in_force.features.clone());
-    let unattached = unattached::report(client, features, database.connect(), leads.clone());
-    tasks.spawn_background(unattached);
+    // A pod of another network needs no restart to have one. `weft status` lists it.
+    if !features.is_policy_only {
+        tasks.spawn_background(unattached::report(
+            client,
+            features,
+            database.connect(),
+            leads.clone(),
+        ));
+    }
     let bgp = Bgp::start(&mut tasks, &config.replica, Some(cluster.client.clone()));
     if in_force.features.announces() {
         let (client, hops) = (cluster.client.clone(), bgp.next_hops.subscribe());
@@ -199,7 +206,9 @@ async fn run_parts(
         ..Parts::default()
     };
     inspected.probe(&mut tasks, cluster.client.clone());
+    let (pod_reports, reports) = Reports::channel();
     let northd = Northd {
+        reports,
         index,
         northbound: database.connect(),
         synchronized: Some(synchronized),
@@ -227,6 +236,7 @@ async fn run_parts(
         assign_nodes(&mut tasks, nodes, &config.replica, &membership);
     let mut controller = config.sessions.clone().controller(nodes, Some(nodes_tls));
     controller.northbound_ready = Some(is_synchronized);
+    controller.pod_reports = Some(pod_reports);
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
     controller.paused = Some(paused);
@@ -371,6 +381,7 @@ impl Cluster<'_> {
             migrate_from: in_force.migrate_from,
             external,
             is_encrypted: in_force.features.ipsec == Some(true),
+            is_policy_only: in_force.features.is_policy_only,
         };
         tasks.spawn(async move {
             tokio::select! {

@@ -14,7 +14,7 @@ use weft_controller::{
     Controller, Status,
     nodes::{self, Keeper, NodeSpec, Nodes},
 };
-use weft_northd::internal::{Outputs, Replica, RouteTable, run_replica};
+use weft_northd::internal::{Outputs, Replica, Reports, RouteTable, run_replica};
 use weft_northd::{allocation, index, inquiry::Inquiries, kubernetes};
 use weft_ovsdb::{Connection, Remote};
 use weft_schema::internal::settings::{Features, ProxyNeeds};
@@ -67,6 +67,7 @@ pub(crate) struct Northd {
     pub(crate) routes: watch::Sender<RouteTable>,
     /// Receives the HTTP rules, and the state of their proxy.
     pub(crate) proxy: watch::Sender<Option<ProxyNeeds>>,
+    pub(crate) reports: Reports,
 }
 
 impl Northd {
@@ -111,6 +112,7 @@ impl Northd {
         let outputs = Outputs {
             routes: Some(self.routes),
             proxy: Some(self.proxy),
+            reports: self.reports,
         };
         let northd = weft_northd::internal::run_from_files(
             config,
@@ -149,6 +151,7 @@ impl Northd {
         let replica = Replica {
             routes: Some(self.routes),
             proxy: Some(self.proxy),
+            reports: self.reports,
             ..replica
         };
         let northd = run_replica(

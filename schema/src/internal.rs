@@ -4,6 +4,7 @@
 
 mod address_range;
 pub mod cilium;
+pub mod cover;
 pub mod direct;
 pub mod domain_name;
 pub mod encryption;

@@ -272,6 +272,8 @@ macro_rules! table {
     relation DirectPorts -> Uuid;
     /// Router ports that name the networks of pods, for the classes of peers.
     relation PodNetworkPorts -> Uuid;
+    /// Switches that name them, beside another pod network.
+    relation PodNetworkSwitches -> Uuid;
     /// Router ports that make all tunnels use VXLAN.
     relation VxlanPorts -> Uuid;
     /// Rows that set a column or option that weft does not implement.
@@ -654,6 +656,8 @@ macro_rules! table {
     computed Acl(acl: Uuid) -> Arc<acl::Acl> = acl::row::read;
     /// ACLs that compare the class of a peer.
     relation ClassifyingAcls -> Uuid;
+    /// The pods and hosts of another pod network, if weft runs beside one.
+    computed CoveredNetworks -> Arc<acl::PeerNetworks> = acl::row::covered_networks;
     /// The networks of these classes, while there is such an ACL. Demands the flows of all hosts.
     computed PeerNetworks -> Arc<acl::PeerNetworks> = acl::row::peer_networks;
     /// Demands the ACL flows of every port of a switch, because an ACL applies to all of them.

@@ -204,6 +204,7 @@ impl Event {
                 Some(Event::Matched { stage: flow.stage, flow, rule })
             }
             private::Event::Missed(stage) => Some(Event::Missed(Stage::of(stage)?)),
+            private::Event::Crossed { from, to } => Some(Event::Tunnelled { from, to: to? }),
             private::Event::DroppedByFlow => Some(Event::Dropped("drop".to_owned())),
         )
     }

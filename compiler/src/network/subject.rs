@@ -75,7 +75,7 @@ impl Compiler {
         let row = |table, uuid, name: &str| Subject::Row(Owner { table, uuid }, Arc::from(name));
         let engine = self.engine();
         match unit {
-            Unit::Common | Unit::Proxy(_) => Subject::Everything,
+            Unit::Common | Unit::Covered | Unit::Proxy(_) => Subject::Everything,
             Unit::Node(node) | Unit::Watch(_, node) => Subject::Node(node.clone()),
             Unit::Gateway(uuid, _) if engine.get(cell::RouterRow(*uuid)).is_some() => {
                 self.subject(&Unit::BalancedRouter(*uuid))

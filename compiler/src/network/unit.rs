@@ -14,6 +14,7 @@
 //! Must not: depend on the order in which units are compiled.
 
 pub(crate) mod announce;
+pub(crate) mod covered;
 pub(crate) mod defaults;
 mod derived;
 pub(crate) mod draft;
@@ -101,6 +102,7 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
             acl::flow::compile_common(reader, &mut draft);
             node::compile_common(reader, &mut draft);
         }
+        Unit::Covered => covered::compile_shared(reader, &mut draft),
         Unit::Node(node) => {
             let is_accepted = vxlan::check_node(reader, &mut draft, node);
             node::compile(reader, &mut draft, node, is_accepted);

@@ -58,6 +58,8 @@ impl PortKey {
     pub(crate) const HOLDER: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x10);
     /// Like [`PortKey::HOLDER`], for a packet that is dropped unless this node is the holder.
     pub(crate) const IF_HOLDER: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x11);
+    /// Key of [`OTHER_NETWORK`](super::OTHER_NETWORK).
+    pub(crate) const OTHER: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x12);
 
     /// Returns the key of a port. `None` if `key` is 0 or belongs to a multicast group.
     #[must_use]

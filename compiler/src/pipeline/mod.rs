@@ -76,5 +76,8 @@ pub const UNKNOWN: &str = "_MC_unknown";
 /// the packet starts the ingress pipeline again.
 pub(crate) const HOLDER: &str = "_holder";
 
+/// Egress port of the packets that a covered port has sent. Another pod network carries them.
+pub(crate) const OTHER_NETWORK: &str = "_other_network";
+
 #[cfg(test)]
 mod tests;

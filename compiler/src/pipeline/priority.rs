@@ -202,6 +202,7 @@ priorities! {
     }
     "ls_in_arp_rsp" {
         HAIRPIN_RESUME      200 "returns a packet of a port to itself to load balancing";
+        TO_OTHER_NETWORK    195 "returns the packets of a covered port to its network";
         COPY_SENT           190 "copies tracked packets to the target of a migration";
         TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
         ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
@@ -347,7 +348,8 @@ priorities! {
         CLAIM               180 "reports another machine that announces a held address";
         NO_ASKER            170 "defends a held address against a duplicate";
         HELD_ADDRESS        160 "answers ARP or ND that the host has passed on";
-        NESTED_PORT         150 "finds a nested port by its VLAN";
+        NESTED_PORT         150 "finds a nested port by its VLAN, and packets to a covered port";
+        FLOODED             149 "ignores frames that another network floods to a covered port";
         WRONG_TUNNEL        140 "drops all tunnel packets on a node with another kind of tunnel";
         PROXY_REPORT        133 "sends the reports of a replica of the proxy to the controller";
         PROXY_ITSELF        132 "admits the packets that it sends from its own address";
@@ -357,6 +359,10 @@ priorities! {
         PLAIN_TUNNEL        110 "drops plain tunnel packets while encryption is on";
         INGRESS_PORT        100 "finds the port or node that a packet comes from";
         FOREIGN_VLAN         10 "drops a frame of a VLAN that no switch has, without counting it";
+    }
+    "arrival" {
+        REDIRECT            110 "drops ICMP redirects";
+        ARRIVED             100 "removes the tag of IP and ARP packets";
     }
     "tunnel_in" {
         MIRRORED            310 "delivers the copy of a mirror to its sink";
@@ -381,7 +387,7 @@ priorities! {
         LEARN_AND_COPY      125 "like LEARN, and copies a unicast message to the standbys";
         LEARN               120 "learns a neighbour from ARP or ND";
         FAR_PORT            120 "sends into the tunnel that an earlier flow chose";
-        EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin";
+        EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin or destination";
         EGRESS_BY_NETWORK   105 "reaches a port by the physical network instead of the tunnel";
         EGRESS_PORT         100 "sends to a port or group";
         FOREIGN_FRAME        10 "drops a frame of a physical network that no port wants, without counting it";

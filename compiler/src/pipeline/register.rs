@@ -72,6 +72,8 @@ pub const STEP: u8 = 8;
 /// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost), and of the higher 16 bits of
 /// the sender's identity.
 pub const ORIGIN: u8 = 11;
+/// Bit of [`ORIGIN`]: the host of this node has sent the packet.
+pub(crate) const OF_HOST: u32 = 1 << 31;
 /// Bit of [`ORIGIN`]: the packet went to a virtual address on this node.
 pub(crate) const BALANCED: u32 = 1 << 30;
 /// Bit of [`ORIGIN`]: the packet has entered this node by a switch with a physical network.

@@ -140,6 +140,8 @@ pub(crate) const TO_PROXY: TableId = TableId(160);
 pub(crate) const TO_POD: TableId = TableId(161);
 /// Lets that packet into the switch of the pod.
 pub(crate) const FROM_PROXY: TableId = TableId(162);
+/// Lets a packet from another pod network into the egress pipeline of a covered port.
+pub(crate) const ARRIVAL: TableId = TableId(163);
 
 /// Returns true if the flows of this table are learned or expire. The compiler does not know them,
 /// so weft neither compares nor removes them.
@@ -377,5 +379,10 @@ pub const ALL: &[PhysicalTable] = &[
         id: FROM_PROXY,
         name: "from_proxy",
         job: "lets that packet into the pod's switch",
+    },
+    PhysicalTable {
+        id: ARRIVAL,
+        name: "arrival",
+        job: "lets a packet from another pod network into the egress pipeline",
     },
 ];

@@ -14,6 +14,10 @@
 //! also match the sender's identity, a number for its labels (`policy/identity.rs`). So nodes
 //! without ACLs get the address only if the new port has no identity.
 //!
+//! Covered ports share the addresses of the other pod network, and the kernel's table with the
+//! host. Its entries may be flushed only for a pod that has not started, so not for one whose
+//! address is known from its status.
+//!
 //! Must not: influence a flow. This module depends on history, and flows do not.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +27,7 @@ use std::net::IpAddr;
 use openflow_rs::{CtFlush, CtTuple};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use uuid::Uuid;
+use weft_schema::internal::cover;
 use weft_schema::keys;
 
 use crate::cells::cell::{self, Engine};
@@ -45,8 +50,11 @@ pub(crate) struct Reuse {
 #[derive(Debug, PartialEq, Eq)]
 struct Holder {
     switch: Uuid,
-    /// The switch's router, or the switch if it has none. Addresses are unique within it.
+    /// The switch's router, or the switch if it has none. Addresses are unique within it. Nil for a
+    /// covered port.
     network: Uuid,
+    /// True if the host may be tracking connections of this pod already.
+    may_run: bool,
     /// Hash of the port's name and its pod's UID, so that a new pod with the same name differs.
     owner: u64,
     addresses: Vec<IpAddr>,
@@ -82,8 +90,10 @@ impl Reuse {
         for (port, holder) in arrived {
             for address in &holder.addresses {
                 let last = self.released.remove(&(holder.network, *address));
-                if last.is_some_and(|last| last != holder.owner) {
-                    self.flush(engine, (port, holder.switch), *address);
+                match last.is_some_and(|last| last != holder.owner) && !holder.may_run {
+                    true if holder.network.is_nil() => self.flush_covered(engine, *address),
+                    true => self.flush(engine, (port, holder.switch), *address),
+                    false => {}
                 }
             }
         }
@@ -111,10 +121,6 @@ impl Reuse {
         let Some(domain) = engine.get(cell::Component(switch)).copied() else {
             return;
         };
-        let from = || CtTuple {
-            source: Some(address),
-            ..CtTuple::default()
-        };
         let is_anonymous =
             (engine.get(cell::Enrolled(port))).is_none_or(|it| it.identified.is_none());
         for node in engine.all(cell::NodesOfDomain(domain)) {
@@ -126,17 +132,35 @@ impl Reuse {
                     .push(address);
             }
             for zone in zones {
-                let all = || CtFlush {
-                    zone,
-                    ..CtFlush::default()
-                };
-                // Flush the address as the source in either direction. Matching the reply direction
-                // also finds connections that a load balancer has translated to the address.
-                let (original, reply) = (from(), from());
-                let flushes = self.flushes.entry(node.clone()).or_default();
-                flushes.extend([CtFlush { original, ..all() }, CtFlush { reply, ..all() }]);
+                self.flush_zone(node, zone, address);
             }
         }
+    }
+
+    fn flush_covered(&mut self, engine: &Engine, address: IpAddr) {
+        for node in engine.all(cell::Nodes) {
+            let addresses = self.addresses.entry(node.clone()).or_default();
+            addresses.push(address);
+        }
+        for node in engine.all(cell::PolicedNodes) {
+            self.flush_zone(node, None, address);
+        }
+    }
+
+    fn flush_zone(&mut self, node: &NodeName, zone: Option<u16>, address: IpAddr) {
+        let from = || CtTuple {
+            source: Some(address),
+            ..CtTuple::default()
+        };
+        let all = || CtFlush {
+            zone,
+            ..CtFlush::default()
+        };
+        // Flush the address as the source in either direction. Matching the reply direction also
+        // finds connections that a load balancer has translated to the address.
+        let (original, reply) = (from(), from());
+        let flushes = self.flushes.entry(node.clone()).or_default();
+        flushes.extend([CtFlush { original, ..all() }, CtFlush { reply, ..all() }]);
     }
 }
 
@@ -148,7 +172,11 @@ impl Holder {
         let routers = routers.filter_map(|it| Some(engine.get(cell::RouterPort(*it))?.router));
         Some(Holder {
             switch: port.switch,
-            network: routers.min().unwrap_or(port.switch),
+            network: match port.is_covered {
+                true => Uuid::nil(),
+                false => routers.min().unwrap_or(port.switch),
+            },
+            may_run: port.is_covered && !row.options.is_true(cover::OPTION),
             owner: FxBuildHasher.hash_one((&row.name, row.options.get(keys::IFACE_ID_VER))),
             addresses: port.ips().map(|(_, ip)| ip).collect(),
         })

@@ -337,6 +337,14 @@ impl Network for Excerpt<'_> {
         self.read(|view| view.floods_to_others(datapath))
     }
 
+    fn covered_port(&self, address: std::net::IpAddr) -> Option<(DatapathRef, Arc<str>)> {
+        self.read(|view| view.covered_port(address))
+    }
+
+    fn is_other_host(&self, port: &str) -> bool {
+        self.read(|view| view.is_other_host(port))
+    }
+
     fn has_localport(&self, port: &str, node: &NodeName) -> bool {
         self.read(|view| view.has_localport(port, node))
     }

@@ -18,6 +18,7 @@
 //! Must not: know OpenFlow, keys, or addresses of nodes.
 
 mod connections;
+mod covered;
 pub mod frame;
 mod gateway;
 mod live_migration;
@@ -40,7 +41,7 @@ pub use self::trace::{Event, Trace};
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{DatapathRef, LogicalFlow};
 use crate::pipeline::stage::Stage;
-use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, HOLDER, UNKNOWN};
+use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, HOLDER, OTHER_NETWORK, UNKNOWN};
 
 /// Sends `packet` into `port` of `datapath` on `node`. Ignores the logical ports, registers and
 /// flags in `packet`.
@@ -90,6 +91,9 @@ pub fn interpret_among(
     };
     match run.outlet_on(node, datapath, port) {
         Some(_) if run.drops_as_closed(node, port, &mut root) => {}
+        Some(Outlet::Bound(_)) if network.is_other_host(port) => {
+            run.send_from_host(&at(false), port, packet, &mut root);
+        }
         Some(Outlet::Bound(bound)) if bound == *node => {
             run.enter(&at(false), port, bare(packet), &mut root);
         }
@@ -413,6 +417,7 @@ impl Run<'_> {
         let outport = packet.port(PortSymbol::Outport).clone();
         match &*outport {
             FLOOD | UNKNOWN => return self.flood(at, packet, trace),
+            OTHER_NETWORK => return self.cross(at, &bare(packet), trace),
             ELSEWHERE => return self.look_elsewhere(at, packet, trace),
             HOLDER if at.datapath.kind == DatapathKind::Router => {
                 return self.redirect(at, packet, trace);

@@ -219,6 +219,13 @@ impl<'a> View<'a> {
             let nodes = self.compiler.engine().all(cell::NodesOfLocalnet(port));
             return Some(Outlet::Localnet(nodes.cloned().collect()));
         }
+        if read.is_some_and(|it| it.is_host && it.is_covered) {
+            let node = self
+                .get(cell::SwitchPortRow(port))?
+                .options
+                .get(keys::REQUESTED_CHASSIS);
+            return Some(node.map_or(Outlet::Unbound, |it| Outlet::Bound(it.into())));
+        }
         if read.is_some() {
             let place = self.get(cell::Place(port));
             return Some(place.map_or(Outlet::Unbound, |place| Outlet::Bound(place.node.clone())));
@@ -385,6 +392,23 @@ impl Network for View<'_> {
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {
         self.get(cell::FloodReach(datapath.uuid))
             != Some(&crate::network::model::FloodReach::OwnNode)
+    }
+
+    fn covered_port(&self, address: IpAddr) -> Option<(DatapathRef, Arc<str>)> {
+        let engine = self.compiler.engine();
+        let ports = engine.every::<cell::SwitchRow>().filter_map(|switch| {
+            let claim = engine.all(cell::AddressClaims(switch.uuid, address)).next();
+            self.get(cell::SwitchPort(claim?.port()))
+        });
+        let ports = ports.filter(|it| it.is_covered);
+        let port = ports.min_by_key(|it| (it.is_host, &it.name))?;
+        Some((DatapathRef::switch(port.switch), Arc::clone(&port.name)))
+    }
+
+    fn is_other_host(&self, port: &str) -> bool {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(port)));
+        let port = port.and_then(|port| self.get(cell::SwitchPort(port)));
+        port.is_some_and(|it| it.is_host && it.is_covered)
     }
 
     fn has_localport(&self, port: &str, node: &NodeName) -> bool {

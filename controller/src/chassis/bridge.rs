@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 use weft_compiler::Ofport;
 use weft_ovsdb::Operation;
+use weft_schema::internal::cover;
 use weft_schema::internal::encryption::GUARD;
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, Port};
 use weft_schema::{RowId, Table, keys};
@@ -76,6 +77,11 @@ pub(super) fn plan(rows: &Rows, configuration: &Configuration) -> Plan {
     let local_ip = local_ip.map(|ip| ip.to_string());
     let is_ours = |it: &&Interface| it.name == TUNNEL_NAME && rows.is_attached(&it.uuid);
     match rows.interfaces.values().find(is_ours) {
+        // Beside another pod network, only a forged packet would use a tunnel. The flows for other
+        // nodes then name a number that no port has.
+        None if rows.external_id(cover::MODE) == Some(cover::POLICY_ONLY) => {
+            plan.tunnel = Some(configuration.tunnel_ofport);
+        }
         Some(interface) => {
             plan.tunnel = interface.ofport.and_then(ofport);
             let mut repaired = interface.clone();

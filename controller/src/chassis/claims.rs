@@ -23,6 +23,7 @@ use weft_schema::keys;
 
 use super::answer::{self, Answer, Kept, Written};
 use super::ofport;
+use super::reports::Reports;
 use crate::ports::{Claim, ClaimChanges};
 use crate::visits::CountedRows;
 
@@ -35,6 +36,7 @@ pub(super) struct Claims {
     dirty: BTreeMap<Uuid, Option<Claim>>,
     /// Interfaces that may lack a part of their answer.
     unverified: BTreeSet<Uuid>,
+    pub(super) reports: Reports,
 }
 
 /// The parts of an interface's row that the controller needs.
@@ -65,6 +67,7 @@ impl Claims {
     /// Takes the new row of an interface. `None`: it was deleted.
     pub(super) fn set_interface(&mut self, row: Uuid, interface: Option<&AnyInterface>) {
         self.mark(row);
+        self.reports.set_interface(row, interface);
         let claimant = interface.and_then(|it| Claimant::of(it, self.claimants.get(&row)));
         if claimant.is_some() && self.answers.get(&row).is_some() {
             self.unverified.insert(row);
@@ -75,6 +78,7 @@ impl Claims {
     /// Forgets all interfaces, because all rows follow. Their answers stay.
     pub(super) fn forget_interfaces(&mut self) {
         self.mark_all();
+        self.reports.forget_interfaces();
         self.claimants = CountedRows::default();
     }
 

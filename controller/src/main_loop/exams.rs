@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weft_compiler::NodeName;
 use weft_compiler::internal::direct_probes;
+use weft_compiler::internal::has_tunnels;
 use weft_inspect::exam::{Exam, Step};
 use weft_inspect::internal::Facts;
 
@@ -170,7 +171,7 @@ impl Main {
 
     /// Returns a small and a full probe for each way from one node to another.
     fn probes(&self, from: &NodeName, to: &NodeName) -> Vec<Probe> {
-        let Some(compiler) = self.compiler.as_deref() else {
+        let Some(compiler) = self.compiler.as_deref().filter(|it| has_tunnels(it)) else {
             return Vec::new();
         };
         let tunnelled = [SMALL_PROBE, self.cluster.pod_mtu()].into_iter();

@@ -80,7 +80,10 @@ impl Main {
         self.cluster.describe_migrations(&mut snapshot);
         set_direct_paths(&mut snapshot, self.cluster.direct_mtu().is_some());
         if let Some(pod) = &mut snapshot.pod {
-            pod.mtu = Some(self.cluster.mtu_of(&pod.port)).filter(|mtu| *mtu != 0);
+            // Beside another pod network, that network chooses the MTU.
+            let is_own =
+                (self.compiler.as_deref()).is_none_or(weft_compiler::internal::has_tunnels);
+            pod.mtu = Some(self.cluster.mtu_of(&pod.port)).filter(|mtu| is_own && *mtu != 0);
         }
         let exam = exam.filter(|_| snapshot.is_ready && snapshot.failure.is_none());
         let visits = match exam {

@@ -50,6 +50,7 @@ pub(super) struct Task {
     /// True if the task sends [`Report::Offer`]: the node's physical networks and options. Only the
     /// southbound view and a controller that runs alone need them.
     pub(super) reports_offers: bool,
+    pub(super) pod_reports: Option<super::PodReports>,
 }
 
 impl Task {
@@ -74,6 +75,7 @@ impl Task {
             readiness: None,
             offer: None,
             reports_offers: false,
+            pod_reports: None,
             lines: Allowance::of_log_lines(),
         }
     }
@@ -198,6 +200,11 @@ impl Task {
         // These reports depend only on rows, and precede the facts of the same rows.
         if has_rows {
             self.report_holders().await;
+            let reported = self.chassis.take_reports(self.reporter.node.as_str());
+            if let Some(northd) = self.pod_reports.as_ref().filter(|_| !reported.is_empty()) {
+                // The channel is closed only when northd ends, and the controller ends with it.
+                let _ = northd.send(reported).await;
+            }
             let readiness = self.chassis.readiness();
             if self.readiness.replace(readiness) != Some(readiness) {
                 self.reporter.report(Report::Readiness(readiness)).await;

@@ -12,7 +12,7 @@ use serde_json::json;
 use weft_compiler::internal::read_direct_label;
 
 use super::exam::unknown_nodes;
-use super::{Answer, Exit, caveats, edge, nodes};
+use super::{Answer, Exit, caveats, covered, edge, nodes};
 use crate::document::{Finding, Level};
 use crate::exam::Examined;
 use crate::facts::Facts;
@@ -26,11 +26,17 @@ pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     if snapshot.nodes.is_empty() {
         findings.push(Finding::unknown("Nodes: weft knows none."));
     } else if findings.is_empty() {
-        findings.push(Finding::fine(format!(
-            "Nodes: {0} of {0} work.",
-            snapshot.nodes.len()
-        )));
+        findings.push(
+            Finding::fine(format!("Nodes: {0} of {0} work.", snapshot.nodes.len())).with(
+                snapshot
+                    .network
+                    .uncovered
+                    .as_ref()
+                    .map(|_| covered::OTHER_NETWORK),
+            ),
+        );
     }
+    findings.extend(covered::uncovered(snapshot));
     findings.extend(crossings(exam));
     findings.extend(snapshot.network.encryption.as_ref().map(|it| it.finding()));
     findings.extend(edge::announcements(&snapshot.network));

@@ -5,6 +5,7 @@
 
 use serde_json::json;
 
+use super::covered::{OTHER_NETWORK, uncovered};
 use super::nodes::{self, State};
 use super::{Answer, NOT_READY, caveats, doctor, edge, exam, warnings};
 use crate::document::{Finding, Level};
@@ -32,6 +33,7 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     of_addresses.extend(edge::routers(network));
     of_addresses.extend(floods(snapshot));
     of_addresses.extend(staged(snapshot));
+    of_addresses.extend(uncovered(snapshot));
     // The probes are a sample, so their success is no finding.
     of_addresses.extend(doctor::crossings(&snapshot.exam).filter(|it| it.level != Level::Fine));
     let unprobed = Vec::from_iter(snapshot.exam.failed.keys());
@@ -101,8 +103,9 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
         count(services, "Service"),
     ];
     let verdict = Finding::new(level, format!("{verdict} ({})", size.join(", ")));
-    let has_tunnels = level == Level::Fine && nodes > 1;
-    findings.insert(0, verdict.with(has_tunnels.then_some(UNPROBED)));
+    let limit = network.uncovered.as_ref().map(|_| OTHER_NETWORK);
+    let limit = limit.or((nodes > 1).then_some(UNPROBED));
+    findings.insert(0, verdict.with(limit.filter(|_| level == Level::Fine)));
     // These are revisions of the logical network (`nb_cfg`).
     if let [compiled @ (1..), reached] = snapshot.revisions
         && snapshot.nodes.values().any(|it| it.has_switch)
@@ -126,6 +129,10 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
         ("next_hops", json!(network.next_hops)),
         ("bgp_sessions", json!(network.sessions)),
         ("staged_policies", json!(network.staged)),
+        (
+            "uncovered_pods",
+            json!(Vec::from_iter(network.uncovered.iter().flatten())),
+        ),
         ("migrations", json!(network.migrations)),
     ];
     if let Some(facts) = facts.as_object_mut() {

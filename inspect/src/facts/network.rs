@@ -62,6 +62,9 @@ pub(crate) struct NetworkFacts {
     /// The policies that weft does not enforce: `NetworkPolicy shop/db`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) staged: BTreeSet<String>,
+    /// Beside another pod network: the pods that are not covered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) uncovered: Option<BTreeSet<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) connections: Option<Connections>,
 }

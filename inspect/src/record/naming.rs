@@ -24,7 +24,7 @@ pub(super) struct Naming<'a> {
     pub(super) peers: &'a Peers,
     pub(super) realms: &'a mut Realms,
     pub(super) directory: &'a Directory,
-    /// `None` for the port of a physical network.
+    /// `None` for the port of a physical network, and on the way into another pod network.
     pub(super) local: Option<&'a Arc<Peer>>,
     /// Time of the last connection, in milliseconds since the Unix epoch.
     pub(super) last_ms: u64,
@@ -48,7 +48,9 @@ impl<'a> Naming<'a> {
         let to = self.side(pattern.destination, own.filter(|_| !is_at_sender));
         if self.local.is_none()
             && matches!(pattern.point, Point::Delivered | Point::Ongoing)
-            && to.peer.is_some()
+            && (to.peer.as_ref()).is_some_and(|it| {
+                it.group.kind != EndKind::Node || !self.realms.is_beside(self.directory)
+            })
         {
             return None;
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
+use weft_schema::internal::cover;
 use weft_schema::internal::{RowUpdate, direct};
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitch;
@@ -29,6 +30,8 @@ struct Computed {
     /// A forest of switches and routers, in which each tree is a realm.
     parents: FxHashMap<Uuid, Uuid>,
     has_direct_path: bool,
+    /// True if another pod network joins all switches.
+    is_beside: bool,
 }
 
 impl Realms {
@@ -40,6 +43,7 @@ impl Realms {
             }
             RowUpdate::LogicalSwitch(uuid, Some(new)) => {
                 let old = self.switches.insert(*uuid, Arc::clone(new));
+                is_outdated = new.other_config.contains_key(cover::POD_NETWORKS);
                 let old = old.as_ref().map_or(&[][..], |it| &it.ports);
                 for port in without_common_ends(old, &new.ports).1 {
                     let is_new = self.switch_of.insert(*port, *uuid) != Some(*uuid);
@@ -80,13 +84,18 @@ impl Realms {
         };
         one == other || {
             let computed = self.computed(directory);
-            computed.root(one) == computed.root(other)
+            computed.is_beside || computed.root(one) == computed.root(other)
         }
     }
 
     /// Returns whether packets of pods may reach other nodes without their sender's identity.
     pub(super) fn has_direct_path(&mut self, directory: &Directory) -> bool {
         self.computed(directory).has_direct_path
+    }
+
+    /// Returns whether another pod network carries the packets. No host has a port then.
+    pub(super) fn is_beside(&mut self, directory: &Directory) -> bool {
+        self.computed(directory).is_beside
     }
 
     fn computed(&mut self, directory: &Directory) -> &mut Computed {
@@ -102,9 +111,11 @@ impl Realms {
                 of_switches.filter_map(|(port, name)| Some((*self.switch_of.get(port)?, name)));
             let of_routers = ports.iter();
             let of_routers = of_routers.filter_map(|it| Some((it.1, it.0.peer.as_ref()?)));
+            let is_beside = directory.is_beside();
             let mut computed = Computed {
-                has_direct_path: (ports.iter())
-                    .any(|it| it.0.options.contains_key(direct::NETWORKS)),
+                is_beside,
+                has_direct_path: is_beside
+                    || (ports.iter()).any(|it| it.0.options.contains_key(direct::NETWORKS)),
                 ..Computed::default()
             };
             for (datapath, router_port) in of_switches.chain(of_routers) {

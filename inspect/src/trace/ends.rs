@@ -243,7 +243,7 @@ impl<'a> Ends<'a, '_> {
                 // A pod in a namespace with its own router has another port for its host and DNS.
                 *port = directory.port_towards(port, &ips_of(from)).unwrap_or(port);
                 subjects.insert(name_of(port));
-                if whereabouts(&port.kind).is_none() {
+                if whereabouts(&port.kind).is_none() && !directory.is_uncovered(port) {
                     locate(self.compiler, port)?;
                 }
             }
@@ -339,6 +339,17 @@ impl<'a> Ends<'a, '_> {
             Named::Address(address) => self.host_with(*address),
             Named::Service(_) => None,
         };
+        let is_of_pod = |to: &Named<'_>| match to {
+            Named::Address(it) => directory.port_with(*it).is_ok_and(|it| it.is_some()),
+            _ => receiver.is_some(),
+        };
+        if directory.is_beside() && (receiver.and_then(host_of).is_some() || !is_of_pod(to)) {
+            let end = "Not known: kube-proxy serves clients outside the cluster.".to_owned();
+            return Err(Unsent::open(
+                end,
+                "To see its policies, name the pod as receiver.",
+            ));
+        }
         if let Some(host) = receiver.filter(|it| host_of(it).is_some()) {
             let vip = SocketAddr::new(node_ports(client), port.unwrap_or(0)).to_string();
             if !directory

@@ -167,6 +167,7 @@ impl Listing<'_> {
                 format!("directly from {from} to {to}")
             }
             Event::Tunnelled { from, to } => format!("tunnel from {from} to {to}"),
+            Event::Crossed { from, .. } => format!("through the other pod network, from {from}"),
             Event::Delivered { port, .. } => {
                 let kind = self.directory.port(port).map_or("", |it| &it.kind);
                 format!("output to {port:?}, type {kind:?}")

@@ -186,6 +186,10 @@ fn first_hop(
     source: IpAddr,
     target: IpAddr,
 ) -> Option<Mac> {
+    // No flow of such a port reads the destination MAC, which only the other network knows.
+    if weft_schema::internal::cover::is_beside(from) {
+        return Some(Mac([2, 0, 0, 0, 0, 1]));
+    }
     let switch = directory.switches.get(&switch.uuid)?;
     let networks = directory.gateways(switch).into_iter().flat_map(|port| {
         networks_of(port).filter_map(|it| Some((it, port.mac.parse::<Mac>().ok()?)))

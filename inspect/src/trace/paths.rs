@@ -18,7 +18,7 @@ use weft_compiler::tap::SynProbe;
 use weft_expr::{Action, Backend, NatSide, Packet, Pipeline, Replacement, Symbol};
 use weft_schema::internal::held::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy, Nat};
 use weft_schema::internal::http::ticket_of;
-use weft_schema::internal::{PASSTHRU, SOURCE_RANGES, cilium};
+use weft_schema::internal::{PASSTHRU, SOURCE_RANGES, cilium, cover};
 use weft_schema::{Table as _, keys};
 
 use super::Sending;
@@ -152,6 +152,12 @@ impl<'a> Walk<'a> {
                 let is_direct = std::mem::take(&mut at.is_direct);
                 let hop = if is_direct { Hop::Direct } else { Hop::Tunnel };
                 at.path.hops.push(hop(to.to_string()));
+            }
+            Event::Crossed { from, to } => {
+                let to = to.as_ref().filter(|it| *it != from);
+                at.path.nodes.extend(to.map(ToString::to_string));
+                at.path.pass("other pod network".to_owned());
+                at.path.notes.push(OTHER_NETWORK.to_owned());
             }
             Event::Delivered { node, port } => {
                 return Some(self.delivered(at, node.as_str(), port));
@@ -322,6 +328,11 @@ impl<'a> Walk<'a> {
                     .push("Check the cable and the interfaces of its bridge.".to_owned());
                 return path;
             }
+        }
+        if cover::is_beside(self.sending.from)
+            && row.is_none_or(|it| self.directory.is_uncovered(it))
+        {
+            return leaves_for(path, node, row.map(|_| name));
         }
         let is_sender = self.sending.from.name == port;
         let reply = at.reply.filter(|_| is_sender);
@@ -595,6 +606,19 @@ impl<'a> Walk<'a> {
         (cause, remedy.map(str::to_owned))
     }
 }
+
+/// Ends a path in the other pod network. `pod` is its receiver, if that is a pod without policies.
+fn leaves_for(mut path: PathFacts, node: &str, pod: Option<String>) -> PathFacts {
+    path.end = match &pod {
+        Some(pod) => format!("Leaves weft on {node} for {pod}, which is not covered."),
+        None => format!("Leaves weft on {node}."),
+    };
+    (path.is_delivered, path.result) = (true, format!("left for the other network on {node}"));
+    path.hops.extend(pod.map(Hop::Named));
+    path
+}
+
+const OTHER_NETWORK: &str = "weft does not know the routes and firewalls of the other pod network.";
 
 fn denial(acl: &Acl) -> (String, Option<String>) {
     let (policy, direction) = (policy_of(acl), direction(acl));

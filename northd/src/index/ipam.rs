@@ -3,5 +3,6 @@
 pub(super) mod addresses;
 pub(super) mod addressing;
 pub(super) mod choice;
-pub(super) mod record;
+pub(crate) mod record;
+pub(crate) mod reported;
 pub(super) mod span;

@@ -301,7 +301,7 @@ impl Policies {
             self.mark_dirty(Spec::names_networks);
         } else if !networks.is_empty()
             && cluster.settings.features.enforces_cilium
-            && !cluster.settings.has_hosts()
+            && !cluster.settings.knows_hosts()
         {
             // Without hosts, ACLs list the networks of pods in place of a class.
             self.mark_dirty(Spec::names_classes);

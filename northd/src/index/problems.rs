@@ -24,6 +24,10 @@ pub(crate) enum Subject {
     /// The further keys in that list.
     Options(PodId),
     Port(PortId),
+    /// The addresses that another pod network has given a pod.
+    Report(PodId),
+    /// The parts of an object that need the full mode.
+    Mode(ObjectRef),
     Service(ServiceId),
     /// The announcement of an address. Its problems are on the Services that have the address.
     Announcement(IpAddr, Way),

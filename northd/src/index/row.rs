@@ -231,6 +231,12 @@ pub(crate) fn owned_texts<'a>(ids: impl IntoIterator<Item = (&'a str, Arc<str>)>
     ids.into_iter().chain([owner]).collect()
 }
 
+/// Returns a MAC address for a port that needs one in its row. No frame has it.
+pub(crate) fn unused_mac(port: Uuid) -> String {
+    let [a, b, c, d, e, ..] = *port.as_bytes();
+    format!("0e:{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}")
+}
+
 /// UUID of a switch's port to its router. It follows from a name that ends with an underscore,
 /// which no name of a pod's port does.
 pub(crate) fn switch_side_id(switch: &str) -> Uuid {

@@ -8,6 +8,7 @@
 //!
 //! Must not: decide anything; rows only show what the sub-indexes hold.
 
+mod covered;
 pub(super) mod network;
 mod pod;
 mod tenant;
@@ -126,7 +127,10 @@ impl Rows {
                     .routers
                     .extend(spec.map(|it| Arc::clone(&it.router)));
             }
-            let (row, dhcp) = pod::port(&port, cluster, dns, &mut self.texts).unzip();
+            let (row, dhcp) = match cluster.settings.features.is_policy_only {
+                true => (covered::port(&port, cluster, &mut self.texts), None),
+                false => pod::port(&port, cluster, dns, &mut self.texts).unzip(),
+            };
             if port.interface.name.is_none() && touched.machines.contains(&port.interface.pod) {
                 new.insert(dhcp_id(&port), dhcp.flatten());
             }

@@ -51,7 +51,7 @@ impl Settings {
     pub(crate) fn new(config: Config, features: Features) -> Result<Self, ConfigError> {
         let space = space(&config.cluster_cidrs)?;
         let cluster_cidrs: Vec<IpNet> = config.cluster_cidrs.iter().map(IpNet::trunc).collect();
-        let join_cidrs = join_cidrs(config.hosts)?;
+        let join_cidrs = join_cidrs(config.hosts.filter(|_| !features.is_policy_only))?;
         check_families(&config.service_cidrs)?;
         let all: Vec<&IpNet> = cluster_cidrs
             .iter()
@@ -93,6 +93,11 @@ impl Settings {
     /// Returns whether hosts take part.
     pub(crate) fn has_hosts(&self) -> bool {
         !self.join_cidrs.is_empty()
+    }
+
+    /// Returns whether pods exchange packets with hosts, also through another pod network.
+    pub(crate) fn knows_hosts(&self) -> bool {
+        self.has_hosts() || self.features.is_policy_only
     }
 
     /// The reason why a Service cannot name an external address, with the remedy. `None` if it can.

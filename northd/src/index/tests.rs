@@ -12,6 +12,7 @@ use weft_schema::internal::settings::PodBlocks;
 
 use super::*;
 
+mod covered;
 mod kinds;
 mod layout;
 mod model;

@@ -112,6 +112,10 @@ impl Index {
             .ports
             .extend(pods.secondary.iter().map(PortId::first));
         touched.ports.extend(pods.adopted);
+        let reports = &mut self.addresses.reports;
+        notes.extend(reports.take_notes(self.settings.records));
+        let reported = reports.take_touched(&mut self.problems);
+        touched.ports.extend(reported.iter().map(PortId::first));
         let around = (self.settings.records, &self.networks, &self.addresses);
         let changes = (&touched.ports, &mut notes);
         touched.machines = self.machines.translate(changes, around, &mut self.problems);
@@ -191,6 +195,7 @@ impl Index {
         let removed: BTreeSet<Arc<str>> = removed.cloned().collect();
         if !removed.is_empty() {
             self.addresses.mark_dirty(self.pods.on_nodes(&removed));
+            self.addresses.reports.forget_nodes(&removed);
         }
         self.services.mark_nodes_dirty(&nodes, &self.labels);
         nodes

@@ -28,6 +28,11 @@ impl Trial {
             records: Records::Annotations,
             ..config
         };
+        // No node reports the pods of a trial, so it assigns their addresses itself.
+        let features = Features {
+            is_policy_only: false,
+            ..features
+        };
         Index::with(config, features, Vec::new()).map(Self)
     }
 

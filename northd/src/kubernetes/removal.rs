@@ -161,6 +161,7 @@ fn of_pod(pod: &Pod) -> Option<Value> {
     let owns_status = managers.any(|it| it.manager.as_deref() == Some(STATUS_MANAGER));
     let is_own = |key: &&String| match key.strip_prefix(ALLOCATION) {
         Some(rest) => rest.is_empty() || rest.starts_with('.'),
+        None if *key == weft_schema::internal::cover::ANNOTATION => true,
         None => owns_status && *key == NETWORK_STATUS,
     };
     let own = pod.annotations().keys().filter(is_own);

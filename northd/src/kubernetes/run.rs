@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
+use weft_schema::internal::cover::Reported;
 use weft_schema::internal::kinds::Kind;
 use weft_schema::internal::settings::{Features, ProxyNeeds, SetupNeeds};
 use weft_untrusted::ProblemQueue;
@@ -38,6 +39,7 @@ use crate::index::{self, ConfigError, Index};
 use crate::inquiry::{self, Inquiries, Inquiry};
 use crate::keeper::{self, DatabaseError, Keeper};
 use crate::problem_log::{held_back, publish, send_if_new};
+use crate::reports::Reports;
 
 /// Configuration of [`run_kubernetes`].
 #[derive(Clone, Debug)]
@@ -117,6 +119,8 @@ pub struct Replica {
     pub routes: Option<watch::Sender<RouteTable>>,
     /// Receives the HTTP rules whenever they change. It has `None` until all objects are read.
     pub proxy: Option<watch::Sender<Option<ProxyNeeds>>>,
+    /// What nodes report about the pods of another pod network.
+    pub reports: Reports,
 }
 
 /// Like [`run_kubernetes_with`], as a part of this replica.
@@ -166,6 +170,7 @@ pub async fn run_replica(
         external: replica.external,
         routes: replica.routes,
         proxy: replica.proxy,
+        reports: replica.reports,
         notes: Notes::new(client.clone(), events.clone()),
         keeper,
         nodes: config.nodes,
@@ -209,6 +214,7 @@ struct Task {
     external: Option<watch::Sender<Option<SetupNeeds>>>,
     routes: Option<watch::Sender<RouteTable>>,
     proxy: Option<watch::Sender<Option<ProxyNeeds>>>,
+    reports: Reports,
     notes: Notes,
     keeper: Keeper,
     nodes: Option<watch::Sender<BTreeMap<Arc<str>, Vec<IpAddr>>>>,
@@ -227,6 +233,7 @@ enum Wake {
     CatchUp(Progress),
     Database(keeper::Wake),
     Written(Vec<index::Note>),
+    Reported(Vec<Reported>),
     /// Problems that were held back are due.
     Problems,
     Inquiry(Inquiry),
@@ -265,6 +272,7 @@ impl Task {
                 }
                 Wake::Database(wake) => self.keeper.observe(wake, self.index.desired()),
                 Wake::Written(notes) => notes.iter().for_each(|note| self.index.noted(note)),
+                Wake::Reported(all) => all.into_iter().for_each(|it| self.index.hear(it)),
                 Wake::Problems => self.report_problems(),
                 Wake::Inquiry(inquiry) => {
                     inquiry(&self.index, &Vec::from_iter(self.index.diagnostics()));
@@ -306,6 +314,7 @@ impl Task {
             progress = self.catch_up.next() => Wake::CatchUp(progress),
             wake = self.keeper.next() => Wake::Database(wake?),
             notes = self.notes.next() => Wake::Written(notes),
+            reported = self.reports.next() => Wake::Reported(reported),
             () = held_back(&self.problems) => Wake::Problems,
             Some(inquiry) = inquiries.recv() => Wake::Inquiry(inquiry),
             Some(changes) = changes.next() => Wake::Changes(changes),

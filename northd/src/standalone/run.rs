@@ -28,6 +28,7 @@ use crate::index::{self, ConfigError, Index, Resource};
 use crate::inquiry::{self, Inquiries};
 use crate::keeper::{DatabaseError, Keeper};
 use crate::problem_log::{held_back, log, publish};
+use crate::reports::Reports;
 
 /// Configuration of [`run_standalone`].
 #[derive(Clone, Debug)]
@@ -87,13 +88,15 @@ pub async fn run_standalone_with(
     run_from_files(config, features, outputs, nb, nodes, inquiries, cancel).await
 }
 
-/// The values that northd keeps up to date besides rows.
+/// The values that northd exchanges with other parts, besides rows.
 #[derive(Clone, Debug, Default)]
 pub struct Outputs {
     /// The sessions and routes of BGP.
     pub routes: Option<watch::Sender<RouteTable>>,
     /// The HTTP rules. It has `None` until the manifests are read.
     pub proxy: Option<watch::Sender<Option<ProxyNeeds>>>,
+    /// What nodes report about the pods of another pod network.
+    pub reports: Reports,
 }
 
 /// Like [`run_standalone_with`], with these features and further outputs.
@@ -168,6 +171,10 @@ impl Task {
             tokio::select! {
                 wake = self.keeper.next() => self.keeper.observe(wake?, self.index.desired()),
                 () = watch.changed() => self.read_files().await,
+                reported = self.outputs.reports.next() => {
+                    reported.into_iter().for_each(|it| self.index.hear(it));
+                    self.is_stale = true;
+                }
                 () = held_back(&self.problems) => log(&mut self.problems),
                 Some(inquiry) = inquiries.recv() => {
                     inquiry(&self.index, &self.all_problems);
@@ -221,6 +228,7 @@ impl Task {
                 let northbound = &self.keeper.northbound;
                 self.index.restore_hosts(northbound.hosts());
                 self.index.restore_identities(northbound.identities());
+                self.index.restore_reports(northbound.reports());
                 self.index.restore_services(northbound.balancers());
                 northbound.records()
             }

@@ -39,12 +39,9 @@ pub(super) async fn record<'a>(
 /// migration.
 pub(super) fn reached(node: &SetupNode, plan: &Plan<'_>) -> Option<Stage> {
     let wanted = node.wanted?;
-    Some(
-        // A node keeps its stage until its current set-up has succeeded. `missing` lists the nodes
-        // that still wait for that, and a node without a boot ID gets no Job yet.
-        match node.boot.is_empty() || plan.missing.contains_key(&*node.name) {
-            true => node.reached.unwrap_or(Stage::Installing),
-            false => wanted,
-        },
-    )
+    // A node keeps its stage until its current set-up has succeeded.
+    Some(match plan.has_set_up(node) {
+        true => wanted,
+        false => node.reached.unwrap_or(Stage::Installing),
+    })
 }

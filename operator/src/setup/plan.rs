@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use weft_schema::internal::cover::NOT_SET_UP;
 use weft_schema::internal::migration::Stage;
 use weft_schema::internal::node::own_addresses;
 
@@ -46,6 +47,8 @@ pub(super) struct SetupNode {
     pub(super) has_lost_host: bool,
     /// True if it has the condition `NetworkUnavailable` with the status false.
     pub(super) is_available: bool,
+    /// True if it has the taint `weft.dev/not-set-up`.
+    pub(super) is_tainted: bool,
     /// The stage of a migration that its label asks for: new pods start on the old network, or on
     /// weft. `None` without a migration.
     pub(super) wanted: Option<Stage>,
@@ -123,6 +126,12 @@ pub(super) enum Missing {
 }
 
 impl Plan<'_> {
+    /// Returns whether a node's current set-up has succeeded. A node without a boot ID gets no Job
+    /// yet.
+    pub(super) fn has_set_up(&self, node: &SetupNode) -> bool {
+        !node.boot.is_empty() && !self.missing.contains_key(&*node.name)
+    }
+
     /// Returns the number of nodes that wait for their turn.
     pub(super) fn waiting(&self) -> usize {
         let missing = self.missing.values();
@@ -170,6 +179,7 @@ impl SetupNode {
             },
             has_lost_host: conditions.iter().any(super::condition::has_lost_host),
             is_available: conditions.iter().any(super::condition::is_available),
+            is_tainted: is_tainted(node),
             wanted: None,
             reached: Stage::recorded(node.metadata.annotations.as_ref()),
         }
@@ -256,6 +266,12 @@ impl Progress {
             Some(since) => (since > self.begun || self.has_lost_host) && !is_late(since, now),
         }
     }
+}
+
+/// Returns whether a node has the taint [`NOT_SET_UP`].
+pub(super) fn is_tainted(node: &core::Node) -> bool {
+    let taints = node.spec.iter().flat_map(|it| &it.taints);
+    taints.flatten().any(|it| it.key == NOT_SET_UP)
 }
 
 fn is_late(since: i64, now: i64) -> bool {

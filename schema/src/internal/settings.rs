@@ -14,6 +14,7 @@ mod features;
 mod of_nodes;
 mod of_proxy;
 mod texts;
+mod values;
 
 use std::num::NonZeroU16;
 
@@ -24,51 +25,10 @@ pub use self::of_nodes::{Blocked, SetupNeeds};
 pub use self::of_proxy::ProxyNeeds;
 pub use self::texts::{is_api_server, networks, port_range};
 use self::texts::{is_label, require};
+pub use self::values::Values;
 use super::AddressRange;
+use super::cover::POLICY_ONLY;
 use Parser::{Networks, OneOf, Ranges, Text};
-
-/// The values of all settings. A list is empty and an option is `None` unless it was set.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the rows of the table describe the fields")]
-pub struct Values {
-    pub cluster_cidrs: Vec<IpNet>,
-    pub service_cidrs: Vec<IpNet>,
-    pub join_cidrs: Vec<IpNet>,
-    pub load_balancer_pools: Vec<IpNet>,
-    pub external_cidrs: Vec<IpNet>,
-    pub namespace_cidrs: Vec<IpNet>,
-    pub migrate_from: Vec<IpNet>,
-    pub node_ports: Option<String>,
-    pub mtu: Option<u16>,
-    pub datapath: Option<String>,
-    pub api_server: Option<String>,
-    pub southbound_port: Option<NonZeroU16>,
-    pub authorities: String,
-    pub features: Features,
-}
-
-impl Values {
-    /// Checks that no other setting would let plain packets pass beside encryption.
-    ///
-    /// # Errors
-    /// A message for the user.
-    pub fn check_encryption(&self) -> Result<(), String> {
-        let obstacle = match self.datapath.as_deref() {
-            _ if self.features.ipsec != Some(true) => return Ok(()),
-            _ if self.features.encapsulation == Encapsulation::None => {
-                "encapsulation: none, because only tunnels are encrypted"
-            }
-            _ if self.features.encapsulation == Encapsulation::Vxlan => {
-                "encapsulation: vxlan, because only Geneve is encrypted"
-            }
-            Some("netdev") => "datapath: netdev, because only the kernel encrypts",
-            _ => return Ok(()),
-        };
-        Err(format!(
-            "encryption: ipsec does not work with {obstacle}; change one of the two"
-        ))
-    }
-}
 
 impl Features {
     /// Returns the features of a cluster that has never run the first release.
@@ -182,6 +142,27 @@ impl Setting {
 
 /// All settings, in the order of the manual.
 pub const SETTINGS: &[Setting] = &[
+    Setting {
+        key: "mode",
+        parser: OneOf(&["full", POLICY_ONLY], |it, word| {
+            it.features.is_policy_only = word == POLICY_ONLY;
+            it.features.has_proxy = word != POLICY_ONLY;
+        }),
+        meaning: "`full`: weft is the pod network; `policy-only`: it [enforces policy beside \
+            another](../guide/policy-only.md). To change it, remove weft first",
+        default: "`full`",
+        example: POLICY_ONLY,
+        flag: Some(Flag {
+            name: "mode",
+            value_name: "MODE",
+            help: "Whether weft is the pod network, or enforces policy beside another; must \
+                equal --mode of weft-cni setup",
+            default: "full",
+            needs_hosts: false,
+        }),
+        variable: Some("MODE"),
+        ..PLAIN
+    },
     Setting {
         key: "clusterCIDRs",
         parser: Networks(|it| &mut it.cluster_cidrs),
@@ -732,7 +713,7 @@ mod tests {
             for (key, text) in [("encryption", encryption), (key, text)] {
                 Setting::find(key).unwrap().read(&mut values, text).unwrap();
             }
-            let checked = values.check_encryption();
+            let checked = values.check();
             assert_eq!(checked.is_ok(), is_valid, "{key}: {text}");
         }
     }

@@ -27,6 +27,8 @@ pub(crate) struct SwitchPort {
     pub(crate) is_held_to_own: bool,
     /// True for the port that connects a node's own network stack, its *host*, to the cluster.
     pub(crate) is_host: bool,
+    /// True if another pod network carries the port's packets (`unit/covered.rs`).
+    pub(crate) is_covered: bool,
     /// `None` if it has none of them.
     pub(crate) rare: Option<Box<RareSettings>>,
 }
@@ -250,6 +252,7 @@ mod tests {
                 name: "web".into(),
                 switch: Uuid::nil(),
                 addresses: [(mac, vec![[10, 0, 0, 3].into()])].into(),
+                is_covered: false,
                 takes_unknown: false,
                 is_held_to_own: false,
                 is_host: false,

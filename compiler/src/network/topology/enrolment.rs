@@ -35,6 +35,9 @@ fn demand_units(reader: &mut Reader<'_>, port: Uuid) -> Option<PortUnits> {
         return Some(PortUnits::Remote);
     }
     reader.demand(cell::CompiledUnit(Unit::Port(port)));
+    if switch_port.is_covered {
+        return Some(PortUnits::Separate);
+    }
     // A scheduler spreads the pods of a namespace, so most are alone on their node.
     if place.target.is_none()
         && reader.is(cell::FloodsLocally(switch))

@@ -288,6 +288,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
     match row {
         Value::SwitchRow(row) => {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
+            if (row.other_config).contains_key(weft_schema::internal::cover::POD_NETWORKS) {
+                all.push(Emission::member(cell::PodNetworkSwitches, row.uuid));
+            }
             if !row.dns_records.is_empty() {
                 all.push(demand_flows(Unit::DnsRecords(row.uuid)));
             }
@@ -354,6 +357,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             {
                 all.push(Emission::Contribution(Contribution::Rule(row.uuid)));
                 all.push(demand_flows(Unit::PortRate(row.uuid)));
+            }
+            if weft_schema::internal::cover::is_beside(row) {
+                all.push(demand_flows(Unit::Covered));
             }
             if row.external_ids.contains_key(keys::IDENTITY) {
                 all.push(Emission::demand(cell::Enrolled(row.uuid)));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
-use weft_schema::internal::PortRow;
+use weft_schema::internal::{PortRow, cover};
 use weft_schema::keys;
 
 use super::listed::listed_twice;
@@ -92,6 +92,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         takes_unknown: false,
         is_held_to_own: false,
         is_host: row.options.is_true(keys::HOST),
+        is_covered: kind == PortKind::Interface && rare.nest.is_none() && cover::is_beside(&row),
         rare: rare.boxed(),
     };
     let mut has_bare_mac = false;
@@ -446,8 +447,9 @@ fn holds(
 /// number in their MAC and IP addresses. No port of a switch with a physical network can, because
 /// the path to it differs from node to node.
 pub(crate) fn derived_port(reader: &mut Reader<'_>, port: &SwitchPort) -> Option<Derived> {
-    let is_shared =
-        reader.options().derived_ports && reader.is_empty(cell::LocalnetsOf(port.switch));
+    let is_shared = reader.options().derived_ports
+        && !port.is_covered
+        && reader.is_empty(cell::LocalnetsOf(port.switch));
     is_shared.then(|| port.derived()).flatten()
 }
 

@@ -621,6 +621,7 @@ impl Names for ReaderNames<'_, '_> {
             FLOOD => return Some(PortKey::FLOOD),
             ELSEWHERE => return Some(PortKey::ELSEWHERE),
             UNKNOWN => return Some(PortKey::UNKNOWN),
+            crate::pipeline::OTHER_NETWORK => return Some(PortKey::OTHER),
             HOLDER if is_router => return Some(PortKey::HOLDER),
             _ => {}
         }

@@ -39,7 +39,7 @@ use super::entrance::as_sender;
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
 };
-use super::{full_frames, groups, virtual_port};
+use super::{covered, full_frames, groups, virtual_port};
 use crate::cells::cell::{self, ConnectedNetwork, Reader};
 use crate::guest::live_migration;
 use crate::network::model::{
@@ -89,11 +89,12 @@ pub(crate) fn stays_on_its_node(reader: &mut Reader<'_>, port: &SwitchPort, plac
         Reach::HostRoute(it, _) => reader.is_empty(cell::RoutesVia(it.router_port.router, ip)),
         Reach::Subnet(_) | Reach::None => false,
     };
-    !port.is_host
-        && place.target.is_none()
-        && reader.read(cell::PlainRouter(port.switch)).is_some()
-        && derived_port(reader, port).is_some()
-        && port.ips().all(|(_, ip)| is_host_routed(reader, ip))
+    port.is_covered
+        || !port.is_host
+            && place.target.is_none()
+            && reader.read(cell::PlainRouter(port.switch)).is_some()
+            && derived_port(reader, port).is_some()
+            && port.ips().all(|(_, ip)| is_host_routed(reader, ip))
 }
 
 /// Adds the flows for one place of a port. The target of a migration gets only flows for its own
@@ -117,6 +118,11 @@ fn compile_at(
         draft,
     };
     unit.physical(port);
+    if switch_port.is_covered {
+        covered::compile_port(unit.reader, unit.draft, (port, switch_port), place);
+        port_security::compile(unit.draft, unit.datapath, switch_port, &unit.here);
+        return balancer::flow::hairpins(unit.draft, switch_port, &unit.here);
+    }
     if unit.is_bridged && !place.is_target() {
         let port = (switch_port.switch, port);
         announce::of_port(

@@ -24,6 +24,8 @@ use crate::policy::acl::model::AddressSet;
 pub(crate) enum Unit {
     /// Flows that every topology has.
     Common,
+    /// Flows that all covered ports share.
+    Covered,
     /// A node: the flows of other nodes for packets from its tunnel, and its path without tunnels.
     Node(NodeName),
     /// A router port, and the port of the switch or router it is joined to.

@@ -55,7 +55,7 @@ use verdict::{Side, priority};
 
 pub(crate) use groups::{is_placed, join_groups, set_member};
 pub(crate) use http::proxied_group;
-pub(crate) use peers::peer_networks;
+pub(crate) use peers::{covered_networks, peer_networks};
 pub(crate) use terms::{family, listed_sets};
 pub(crate) use verdict::reject;
 

@@ -117,6 +117,18 @@ pub trait Network {
     fn migration_target(&self, _port: &str) -> Option<(NodeName, bool)> {
         None
     }
+    /// Returns the switch and the name of the port that has an address of another pod network.
+    #[doc(hidden)]
+    fn covered_port(&self, _address: IpAddr) -> Option<(DatapathRef, Arc<str>)> {
+        None
+    }
+
+    /// Returns whether a port only stands for a host, beside another pod network.
+    #[doc(hidden)]
+    fn is_other_host(&self, _port: &str) -> bool {
+        false
+    }
+
     /// Ports of a datapath that accept packets to unknown MACs.
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>>;
     /// Address sets and port groups.

@@ -62,6 +62,14 @@ pub enum Event {
         /// The receiving node.
         to: NodeName,
     },
+    /// Another pod network has to carry the packet.
+    Crossed {
+        /// The sending node.
+        from: NodeName,
+        /// The receiving node, which may be the same. `None` if no attached port has the packet's
+        /// destination.
+        to: Option<NodeName>,
+    },
     /// The packet left the network.
     Delivered {
         /// On this node.
@@ -200,6 +208,7 @@ fn write_event(f: &mut fmt::Formatter<'_>, event: &Event, depth: usize) -> fmt::
             writeln!(f, "{indent}-- endpoint {backend}, one of {choices}")
         }
         Event::Tunnelled { from, to } => writeln!(f, "{indent}-> tunnel from {from} to {to}"),
+        Event::Crossed { from, .. } => writeln!(f, "{indent}-> other pod network from {from}"),
         Event::Delivered { node, port } => writeln!(f, "{indent}=> out of {port:?} on {node}"),
         Event::DroppedByFlow => writeln!(f, "{indent}    dropped: drop"),
         Event::Dropped(reason) => writeln!(f, "{indent}    dropped: {reason}"),

@@ -159,7 +159,12 @@ impl Egress {
         for (name, entry) in objects {
             let (mut accepted, mut refused) = (Vec::new(), Vec::new());
             for (field, address) in &entry.written.content.addresses {
-                let obstacle = if !settings.features.announces() {
+                let obstacle = if settings.features.is_policy_only {
+                    Some(format!(
+                        "an EgressIP {}",
+                        weft_schema::internal::cover::NEEDS_FULL_MODE
+                    ))
+                } else if !settings.features.announces() {
                     Some("announce (--announce) is none".to_owned())
                 } else if !hosts.has_switch() {
                     Some("no node has a host in the pod network (--hosts)".to_owned())

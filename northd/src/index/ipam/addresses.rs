@@ -35,6 +35,7 @@ use self::domain::Domain;
 use self::space::{Held, Space};
 use super::addressing::{MacText, ipv4_span};
 use super::record::{Allocation, Note, Record};
+use super::reported::Reports;
 use super::span::Span;
 use crate::diagnostic::Diagnostic;
 use crate::index::objects::id::{NetworkId, PortId};
@@ -50,6 +51,8 @@ pub(crate) use self::pool::Pool;
 #[derive(Debug)]
 pub(crate) struct Addresses {
     settings: Arc<Settings>,
+    /// The addresses from another pod network. Beside one, weft assigns none.
+    pub(crate) reports: Reports,
     /// By router.
     domains: BTreeMap<Arc<str>, Domain>,
     networks: HashMap<NetworkId, Space>,
@@ -97,6 +100,7 @@ impl Addresses {
     pub(crate) fn new(settings: Arc<Settings>) -> Self {
         Self {
             settings,
+            reports: Reports::default(),
             domains: BTreeMap::new(),
             networks: HashMap::new(),
             records: BTreeMap::new(),
@@ -201,6 +205,7 @@ impl Addresses {
     /// again at every port without a stored address.
     pub(crate) fn change_role(&mut self, settings: &Arc<Settings>, pods: &Pods) {
         self.settings = Arc::clone(settings);
+        self.reports.change_role();
         for (network, space) in &self.networks {
             for interface in space.held.keys() {
                 let port = PortId::new(network, interface);
@@ -306,7 +311,7 @@ impl Addresses {
             let index = space.held.get(&port.interface)?.place.index;
             Some(space.addresses(domain, index))
         };
-        addresses().unwrap_or_default()
+        addresses().unwrap_or_else(|| self.reports.addresses_of(&port.interface.pod))
     }
 
     /// The address of a port for its row, if the port exists.
@@ -331,6 +336,9 @@ impl Addresses {
 
     /// UUID of a port's row, if it has one.
     pub(crate) fn row_of(&self, port: &PortId) -> Option<Uuid> {
+        if let Some(entry) = self.reports.with_port(&port.interface.pod) {
+            return self.networks.get(&port.network).map(|_| entry.port);
+        }
         self.held(port)
             .filter(|held| held.is_stored)
             .map(|held| held.port)
@@ -340,7 +348,12 @@ impl Addresses {
     pub(crate) fn ports_on(&self, network: &NetworkId) -> impl Iterator<Item = Uuid> {
         let space = self.networks.get(network).into_iter();
         let held = space.flat_map(|space| space.held.values());
-        held.filter(|held| held.is_stored).map(|held| held.port)
+        let reported = match network {
+            NetworkId::Namespace(name) => Some(self.reports.ports_in(name)),
+            _ => None,
+        };
+        let held = held.filter(|held| held.is_stored).map(|held| held.port);
+        held.chain(reported.into_iter().flatten())
     }
 
     /// Returns whether a network has a port on its router. It has none while it has no gateway.

@@ -90,6 +90,7 @@ impl Cilium {
         }
         let mut around = Surroundings {
             cluster_name: &features.cluster_name,
+            has_proxy: features.has_proxy,
             groups: &self.groups,
             services: others.services,
             api_server: &self.api_server,

@@ -62,7 +62,7 @@ impl Place<'_, '_> {
     pub(super) fn class(&self, classes: Classes) -> Expr {
         let (settings, networks) = (self.cluster.settings, self.cluster.networks);
         let is_of_tenants = settings.is_of_tenants(self.router);
-        if settings.has_hosts() && !is_of_tenants {
+        if settings.knows_hosts() && !is_of_tenants {
             return match classes {
                 Classes::Only(class) => Symbol::Reg0.bit(class.bit()).is(1),
                 Classes::Cluster => Symbol::Reg0.bit(Class::World.bit()).is(0),

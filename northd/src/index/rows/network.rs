@@ -51,6 +51,9 @@ pub(super) fn router(
     egress: &EgressLists,
     cluster: &Cluster<'_>,
 ) -> Option<Row> {
+    if cluster.settings.features.is_policy_only {
+        return None;
+    }
     let mut networks = cluster.networks.on_router(name).peekable();
     let has_hosts = *name == *cluster.settings.router && cluster.hosts.has_switch();
     if !has_hosts && networks.peek().is_none() {

@@ -151,7 +151,8 @@ impl<'a> Draft<'a> {
             .map(|(pod, backend)| (*backend, self.cluster.addresses_of(pod, backend)))
             .collect();
         self.check_pods_on_hosts();
-        if self.spec.distribution == Distribution::SameZone && !self.cluster.settings.has_hosts() {
+        if self.spec.distribution == Distribution::SameZone && !self.cluster.settings.knows_hosts()
+        {
             let message = "needs hosts (--hosts), because zones of nodes are not known without them; endpoints of all zones are used";
             self.problem("spec.trafficDistribution", message);
         }

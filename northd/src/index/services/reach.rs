@@ -83,7 +83,7 @@ impl Cluster<'_> {
         let is_cluster = *router == *self.settings.router;
         let mut of_pods = self.settings.cluster_cidrs.iter();
         // Hosts route packets to any address outside the cluster.
-        (is_cluster && self.settings.has_hosts())
+        (is_cluster && self.settings.knows_hosts())
             || of_pods.any(|it| it.contains(&address))
             || self.networks.overlapping(router, address.into()).is_some()
             || is_cluster && self.hosts.node_with(address).is_some()

@@ -12,6 +12,7 @@
 //! node's name. If two names have the same hash, the node that came first has this number, and the
 //! other one gets another. If they come together, the first by name has it.
 
+mod covered;
 mod health;
 mod node;
 mod rows;
@@ -146,6 +147,7 @@ impl Hosts {
     /// wrong with them.
     pub(crate) fn pod_spans(&self, node: &str) -> (Vec<Span>, Vec<Diagnostic>) {
         let entry = self.nodes.get(node);
+        let entry = entry.filter(|_| !self.settings.features.is_policy_only);
         entry.map_or_else(Default::default, |it| it.spans(node, &self.settings))
     }
 
@@ -164,6 +166,9 @@ impl Hosts {
     /// Returns the problems.
     pub(crate) fn assign(&mut self, nodes: &BTreeSet<Arc<str>>) -> Vec<(Arc<str>, Diagnostic)> {
         let mut problems = Vec::new();
+        if self.settings.features.is_policy_only {
+            self.touched.extend(nodes.iter().cloned());
+        }
         if !self.settings.has_hosts() {
             return problems;
         }
@@ -255,8 +260,12 @@ impl Hosts {
         notes.collect()
     }
 
-    /// The addresses of a node's host in the join networks; none if it has no number.
+    /// The addresses of a node's host in the join networks; none if it has no number. Beside
+    /// another pod network, its addresses among those of the pods.
     pub(crate) fn addresses_of(&self, node: &str) -> Vec<IpAddr> {
+        if self.settings.features.is_policy_only {
+            return self.nodes.get(node).map_or_else(Vec::new, Node::among_pods);
+        }
         let number = self.numbers.get(node).into_iter();
         number
             .flat_map(|number| self.addresses_at(*number))

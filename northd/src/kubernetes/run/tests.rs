@@ -110,6 +110,7 @@ impl Bench {
             says_revision: false,
         };
         let replica = Replica {
+            reports: crate::reports::Reports::default(),
             migrate_from: Vec::new(),
             features: Features::default(),
             external: None,

@@ -35,6 +35,7 @@ impl Cluster {
             unready_since: None,
             has_lost_host: false,
             is_available: true,
+            is_tainted: false,
             wanted: None,
             reached: None,
         };

@@ -9,6 +9,10 @@ use crate::internal::AddressRange;
 /// The default is the behaviour of the first release, which an upgraded cluster keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Features {
+    /// True if another network carries the packets of pods, and weft only enforces policy.
+    pub is_policy_only: bool,
+    /// False if HTTP rules are refused, as in that mode and in a preview of it.
+    pub has_proxy: bool,
     /// The blocks from which new pods get their addresses. Running pods keep theirs.
     pub pod_blocks: PodBlocks,
     /// True if broadcast and multicast reach other nodes, unless a namespace is annotated.
@@ -45,7 +49,7 @@ impl Features {
     /// and annotations of MetalLB, which may otherwise run in the cluster.
     #[must_use]
     pub fn announces(&self) -> bool {
-        self.announce != Announce::None
+        self.announce != Announce::None && !self.is_policy_only
     }
 }
 
@@ -84,6 +88,8 @@ pub enum PodBlocks {
 impl Default for Features {
     fn default() -> Self {
         Self {
+            is_policy_only: false,
+            has_proxy: true,
             pod_blocks: PodBlocks::OfNamespace,
             has_multicast: true,
             pool_ranges: Vec::new(),

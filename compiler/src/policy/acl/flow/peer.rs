@@ -98,8 +98,21 @@ pub(super) fn compile_host(
     let here = Scope::At(NodeName::from(node));
     let add = &mut draft.flows(switches, &here);
     for address in host.ips().map(|(_, ip)| ip).chain(listed) {
-        classify_network(add, priority::PEER_HOST, address.into(), Class::Host);
+        classify_own_host(add, host, address);
     }
+}
+
+/// Adds the flows for an address of the host on the node of `port`.
+pub(super) fn classify_own_host(add: &mut impl AddFlow, port: &SwitchPort, address: IpAddr) {
+    let [sent, received] = STAGES.map(|stage| (stage, priority::PEER_HOST));
+    classify(add, sent, destined_to(address), Class::Host);
+    // The host's own packets to a covered port skip the ACLs. It has masqueraded all others.
+    let sender = if port.is_covered {
+        Class::World
+    } else {
+        Class::Host
+    };
+    classify(add, received, sent_from(address), sender);
 }
 
 fn classify_network(add: &mut impl AddFlow, priority: u16, network: IpNet, class: Class) {

@@ -30,6 +30,7 @@ use openflow_rs::{Action as OfAction, Field, Match};
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
 use weft_schema::internal::MESH_PROBES;
+use weft_schema::keys;
 use weft_schema::service::{FORWARDED, PROBES};
 
 use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, peer, query, sample, to};
@@ -48,7 +49,7 @@ use crate::output::physical::from_address;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL};
 use crate::pipeline::register::mode;
 use crate::pipeline::stage::Stage;
-use crate::pipeline::{priority, register};
+use crate::pipeline::{DatapathKind, priority, register};
 use crate::policy::acl::model::{Acl, Conditions, PortSet, Term};
 use crate::policy::acl::step::{Step, Tier};
 use crate::policy::domain_name::rule::SendingPort;
@@ -85,7 +86,16 @@ fn compile_at(
     reader.put(cell::PolicedNodes, place.node.clone());
     reader.put(cell::PolicedAt(place.node.clone()), uuid);
     let here = Scope::At(place.node.clone());
-    let hosts = hosts(reader, port, &place.node);
+    let hosts = match port.is_covered {
+        true => hosts_of_covered(reader, uuid, &place.node),
+        false => hosts(reader, port, &place.node),
+    };
+    if port.is_covered && terms.iter().any(|(acl, _)| acl.compares_class) {
+        let add = &mut draft.flows(Datapath::Every(DatapathKind::Switch), &here);
+        for address in &hosts {
+            peer::classify_own_host(add, port, *address);
+        }
+    }
     enter(draft, port, &here, &hosts, &terms);
     let switch = Datapath::switch(port.switch);
     let mut is_balanced = || reader.read(cell::BalancerSetOf(port.switch)).is_some();
@@ -225,7 +235,10 @@ fn enter(
     let has_cilium = terms
         .iter()
         .any(|it| it.1.stage == stage && it.0.is_of_cilium);
+    // A reply from the host of a covered port may be a packet that it only forwards, as for a node
+    // port. So these connections are tracked, as if policies applied to them.
     let is_host_policed = has_cilium
+        || port.is_covered
         || steps().any(|step| matches!(step, Step::Tier(it) if it.is_of_administrators()));
     let [admin, baseline] = [Tier::ADMIN, Tier::BASELINE].map(Step::Tier);
     let (skip_priority, skipped) = match has_cilium {
@@ -395,6 +408,16 @@ fn hosts(reader: &mut Reader<'_>, port: &SwitchPort, node: &NodeName) -> BTreeSe
             hosts.extend(addresses(reader, &host, node));
         }
     }
+    hosts
+}
+
+/// Like [`hosts`] for a covered port: its gateways, and the address of its node.
+fn hosts_of_covered(reader: &mut Reader<'_>, port: Uuid, node: &NodeName) -> BTreeSet<IpAddr> {
+    let row = reader.read(cell::SwitchPortRow(port));
+    let gateways = row.and_then(|it| it.external_ids.get(keys::GATEWAYS));
+    let gateways = gateways.unwrap_or_default().split_whitespace();
+    let mut hosts = BTreeSet::from_iter(gateways.filter_map(|it| it.parse().ok()));
+    hosts.extend(reader.read(cell::Node(node.clone())).map(|it| it.encap_ip));
     hosts
 }
 

@@ -15,11 +15,28 @@ pub(crate) fn peer_networks(reader: &mut Reader<'_>) -> Option<Arc<PeerNetworks>
     if reader.is_empty(cell::ClassifyingAcls) {
         return None;
     }
-    let networks = read(reader).unwrap_or_default();
+    let covered = reader.read(cell::CoveredNetworks).map(|it| (**it).clone());
+    let networks = covered.or_else(|| read(reader)).unwrap_or_default();
     if let Some(switch) = networks.switch {
         reader.demand(cell::PolicedSwitch(switch));
     }
     Some(Arc::new(networks))
+}
+
+/// Reads the switch that stands for the hosts beside another pod network. `None` without one.
+pub(crate) fn covered_networks(reader: &mut Reader<'_>) -> Option<Arc<PeerNetworks>> {
+    let switch = *reader.members(cell::PodNetworkSwitches).first()?;
+    let row = reader.read(cell::SwitchRow(switch))?;
+    let pods = row.other_config.get(POD_NETWORKS)?.split_whitespace();
+    Some(Arc::new(PeerNetworks {
+        switch: Some(switch),
+        pods: pods.filter_map(network).collect(),
+        hosts: Vec::new(),
+    }))
+}
+
+fn network(text: &str) -> Option<IpNet> {
+    text.parse().ok().as_ref().map(IpNet::trunc)
 }
 
 fn read(reader: &mut Reader<'_>) -> Option<PeerNetworks> {
@@ -28,7 +45,6 @@ fn read(reader: &mut Reader<'_>) -> Option<PeerNetworks> {
         return None;
     };
     let row = reader.read(cell::RouterPortRow(port))?;
-    let network = |text: &str| text.parse().ok().as_ref().map(IpNet::trunc);
     let pods = row.options.get(POD_NETWORKS)?.split_whitespace();
     Some(PeerNetworks {
         switch: Some(switch),

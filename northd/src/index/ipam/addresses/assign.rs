@@ -98,6 +98,12 @@ impl Addresses {
         let Some(interface) = pods.interface(port) else {
             return Ok(());
         };
+        if self.settings.features.is_policy_only {
+            // The port has a row for as long as its network exists.
+            self.touched.push(port.clone());
+            let network = self.networks.get(&port.network);
+            return network.map(drop).ok_or(Unassigned::NoNetwork);
+        }
         if self.held(port).is_some() {
             return self.check_request(port, interface);
         }

@@ -141,7 +141,7 @@ impl RuleReader<'_, '_> {
             let field = format!("{field}[{at}]");
             let ports = self.port_list(&format!("{field}.ports"), part(entry, "ports"))?;
             let served = all.served.get_or_insert_default();
-            match unserved(entry, list) {
+            match unserved(entry, list, self.around.has_proxy) {
                 Ok(unserved) if unserved.is_empty() => {
                     if let Some(entries) = self.requests(&field, entry, &ports)? {
                         all.proxied.push((at, ports, entries));
@@ -244,7 +244,11 @@ impl RuleReader<'_, '_> {
 
 /// Returns the fields of an entry of `toPorts` that weft cannot enforce, with the reasons. An error
 /// is the path of an unknown field.
-fn unserved(entry: &Value, list: List) -> Result<Vec<(String, &'static str)>, String> {
+fn unserved(
+    entry: &Value,
+    list: List,
+    has_proxy: bool,
+) -> Result<Vec<(String, &'static str)>, String> {
     let rules = part(entry, "rules");
     let has_rules = rules.is_object() && !list.denies;
     let own = entry.as_object().into_iter().flatten();
@@ -261,6 +265,7 @@ fn unserved(entry: &Value, list: List) -> Result<Vec<(String, &'static str)>, St
         let reason = match path.as_str() {
             _ if value.is_null() || value == "" || entries.is_some_and(<[_]>::is_empty) => continue,
             _ if list.denies => return Err(path),
+            "rules.http" if !has_proxy => weft_schema::internal::cover::NEEDS_FULL_MODE,
             "rules.dns" | "rules.http" => continue,
             "rules.kafka" | "rules.l7proto" | "rules.l7" | "listener" => "weft has no such proxy",
             "terminatingTLS" | "originatingTLS" | "serverNames" => "weft reads no TLS",

@@ -16,6 +16,8 @@ use crate::index::workloads::labels::{LabelSelector, PodSelector};
 /// The cluster, as one policy reads it.
 pub(super) struct Surroundings<'a> {
     pub(super) cluster_name: &'a str,
+    /// False beside another pod network, which has no way to the proxy for HTTP rules.
+    pub(super) has_proxy: bool,
     pub(super) groups: &'a BTreeMap<Arc<str>, CidrGroup>,
     pub(super) services: &'a Services,
     pub(super) api_server: &'a [Peer],

@@ -279,6 +279,10 @@ impl Draft<'_> {
 
     /// Adds the node ports in each family, or reports that no host can serve them.
     fn add_node_ports(&mut self, vips: &mut Vec<Vip>) {
+        // kube-proxy serves them.
+        if self.cluster.settings.features.is_policy_only {
+            return;
+        }
         let spec = self.spec;
         let mut ports = spec.ports.iter();
         let is_asked_for = ports.any(|port| port.node_port != NodePort::None);

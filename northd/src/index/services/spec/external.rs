@@ -10,6 +10,7 @@
 //! addresses need no such check.
 
 use k8s_openapi::api::core::v1 as core;
+use weft_schema::internal::cover::NEEDS_FULL_MODE;
 
 use super::reading::Reading;
 use super::{Address, External, Source};
@@ -46,6 +47,8 @@ impl Reading<'_> {
                 _ => self.refusal(address),
             };
             match refusal.filter(|_| !is_given) {
+                // kube-proxy serves it all the same.
+                Some(_) if self.settings.features.is_policy_only => {}
                 Some(why) => self.problem(named.at.field, why),
                 None => permitted.push(named),
             }
@@ -61,12 +64,16 @@ impl Reading<'_> {
     pub(super) fn balancer(&mut self, spec: &core::ServiceSpec) -> Balancer {
         let class = spec.load_balancer_class.as_deref();
         let class = class.filter(|class| !class.is_empty());
-        let is_anothers = class.is_some_and(|class| class != LOAD_BALANCER_CLASS);
+        let is_beside = self.settings.features.is_policy_only;
+        let is_anothers = is_beside || class.is_some_and(|class| class != LOAD_BALANCER_CLASS);
         let annotation = self.annotation(LOAD_BALANCER_IP);
         let ingress = Ingress::of(self.service);
         let mut addresses = from(Source::Given, self.given(&ingress));
         if is_anothers {
-            if annotation.is_some() {
+            if is_beside && (annotation.is_some() || class == Some(LOAD_BALANCER_CLASS)) {
+                let message = format!("a load balancer address from weft {NEEDS_FULL_MODE}");
+                self.problem("spec.type", message);
+            } else if annotation.is_some() {
                 let message = format!(
                     "is ignored, because spec.loadBalancerClass names another load balancer; weft's class is {LOAD_BALANCER_CLASS}"
                 );

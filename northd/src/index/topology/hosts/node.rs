@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1 as core;
 use weft_schema::internal::node::{is_linux, own_addresses};
 
 use crate::diagnostic::{Diagnostic, ObjectRef};
+use crate::index::ipam::choice::address_at;
 use crate::index::ipam::span::Span;
 use crate::index::settings::{Settings, display_list, overlap};
 use crate::index::workloads::labels::LabelSet;
@@ -66,6 +67,14 @@ impl Node {
         }
     }
 
+    /// Returns the first two addresses of each of `spec.podCIDRs`. The plugin `host-local` gives
+    /// them to no pod: one is the gateway, and Flannel's tunnel has the other.
+    pub(super) fn among_pods(&self) -> Vec<IpAddr> {
+        let networks = self.pod_cidrs.iter().filter_map(|it| it.parse().ok());
+        let first_two = |it: IpNet| [address_at(&it.trunc(), 0), address_at(&it.trunc(), 1)];
+        networks.flat_map(first_two).collect()
+    }
+
     /// The parts of the cluster's address space that `spec.podCIDRs` names, and the problems. In a
     /// dual-stack cluster only the IPv4 networks count, because the IPv6 addresses follow from
     /// them.
@@ -112,7 +121,7 @@ impl Node {
     /// into the pod network.
     pub(super) fn address_problems(&self, name: &str, settings: &Settings) -> Vec<Diagnostic> {
         let problem = |message| Diagnostic::new(ObjectRef::node(name), ADDRESSES, message);
-        if !settings.has_hosts() {
+        if !settings.knows_hosts() {
             return Vec::new();
         }
         if self.has_other_system {

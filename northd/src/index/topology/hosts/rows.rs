@@ -33,6 +33,9 @@ impl Hosts {
     /// The rows of hosts that changed, and those that hosts share; `None` for rows that are gone.
     /// `groups` are the load balancer groups of the hosts' switch.
     pub(crate) fn take_rows(&mut self, groups: Vec<Uuid>) -> Vec<(Uuid, Option<Row>)> {
+        if self.settings.features.is_policy_only {
+            return self.take_covered_rows();
+        }
         let touched = std::mem::take(&mut self.touched);
         let mut rows = Vec::new();
         if touched.is_empty() {
@@ -178,7 +181,7 @@ impl Hosts {
 
     /// Returns an option by which switches find the classes of peers. Only Cilium's policies need
     /// it.
-    fn for_classes(
+    pub(super) fn for_classes(
         &self,
         key: &str,
         words: impl Iterator<Item: std::fmt::Display>,
@@ -237,11 +240,11 @@ pub(crate) fn router_port_id() -> Uuid {
     router_side_id(JOIN)
 }
 
-fn port_name(node: &str) -> String {
+pub(super) fn port_name(node: &str) -> String {
     format!("{JOIN}_{node}")
 }
 
-fn port_id(node: &str) -> Uuid {
+pub(super) fn port_id(node: &str) -> Uuid {
     RowId::<LogicalSwitchPort>::derived(&port_name(node)).uuid()
 }
 
@@ -260,6 +263,6 @@ fn discard_id(cidr: &IpNet) -> Uuid {
 
 /// Name of the hosts' switch. Names of namespaces and of pods' ports cannot begin with an
 /// underscore.
-const JOIN: &str = "_join";
+pub(super) const JOIN: &str = "_join";
 /// Name of the load balancer of node ports that no Service has. No row of a Service has this name.
 const UNSERVED: &str = "_node-ports";

@@ -18,7 +18,7 @@ use weft_schema::nb::{LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort
 
 use super::Migration;
 use crate::index::objects::id::PodId;
-use crate::index::row::{Row, owned, static_route};
+use crate::index::row::{Row, owned, static_route, unused_mac};
 use crate::index::settings::joined;
 use crate::index::topology::hosts::Hosts;
 
@@ -99,9 +99,7 @@ fn port_name(pod: &PodId) -> String {
 fn port(pod: &PodId, addresses: &[IpAddr]) -> Option<Row> {
     addresses.first()?;
     let uuid = port_id(pod);
-    // The column needs a MAC address. No frame has this one.
-    let [a, b, c, d, e, ..] = *uuid.as_bytes();
-    let mac = format!("0e:{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}");
+    let mac = unused_mac(uuid);
     let row = LogicalSwitchPort {
         uuid,
         name: port_name(pod),
