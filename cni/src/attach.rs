@@ -212,12 +212,18 @@ fn set_ipv4_setting(interface: &str, setting: &str, value: &str) -> Result<(), E
     std::fs::write(&path, value).map_err(failed)
 }
 
-/// Keeps the node's network stack from answering or routing the pod's packets: with the userspace
-/// datapath it receives a copy of each. Also makes the pod compute checksums itself.
-fn prepare_for_userspace(netns: &Netns, attach: &Attach, host: &str) -> Result<(), Error> {
+/// Keeps the node's network stack from answering or routing the packets of a port: with the
+/// userspace datapath it receives a copy of each.
+pub(crate) fn ignore_copies(host: &str) -> Result<(), Error> {
     for (setting, value) in [("arp_ignore", "8"), ("rp_filter", "1"), ("forwarding", "0")] {
         set_ipv4_setting(host, setting, value)?;
     }
+    Ok(())
+}
+
+/// Calls [`ignore_copies`], and makes the pod compute checksums itself.
+fn prepare_for_userspace(netns: &Netns, attach: &Attach, host: &str) -> Result<(), Error> {
+    ignore_copies(host)?;
     let action = "switching off transmit checksums";
     netns
         .run(|| disable_transmit_checksums(&attach.interface))
@@ -232,6 +238,16 @@ pub(crate) async fn ensure_port(
     ovsdb: &mut LocalOvsdb,
     attach: &Attach,
     host: &str,
+) -> Result<(Uuid, bool), Error> {
+    ensure_port_with(ovsdb, attach, host, &[]).await
+}
+
+/// Like [`ensure_port`]. A new interface also gets these `external_ids`.
+pub(crate) async fn ensure_port_with(
+    ovsdb: &mut LocalOvsdb,
+    attach: &Attach,
+    host: &str,
+    further: &[(&str, &str)],
 ) -> Result<(Uuid, bool), Error> {
     let bridge = |state: &State| Some(state.integration_bridge()?.uuid());
     let bridge = ovsdb.wait_for(Awaited::Bridge, bridge).await?;
@@ -258,7 +274,9 @@ pub(crate) async fn ensure_port(
     let interface = match right {
         Some(uuid) => uuid,
         None => {
-            let interface = new_interface(attach, host);
+            let mut interface = new_interface(attach, host);
+            let further = further.iter().map(|it| (it.0.to_owned(), it.1.to_owned()));
+            interface.external_ids.extend(further);
             let (port, insertion) = ovs::add_port(bridge, &interface);
             operations.extend(insertion);
             operations.extend(bandwidth::impose(&attach.bandwidth, &port, interface.uuid));
@@ -313,7 +331,7 @@ fn new_interface(attach: &Attach, host: &str) -> Interface {
     }
 }
 
-fn look_for_answer(
+pub(crate) fn look_for_answer(
     state: &State,
     uuid: Uuid,
     host: &str,

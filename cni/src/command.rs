@@ -1,6 +1,7 @@
 //! The program's command line: parses arguments, calls the library, and prints an error in one
 //! line.
 
+mod beside;
 mod node;
 mod restore;
 
@@ -17,6 +18,7 @@ use std::{
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use ipnet::IpNet;
 use tracing_subscriber::{filter::Targets, layer::SubscriberExt, util::SubscriberInitExt};
+use weft_schema::internal::cover::POLICY_ONLY;
 use weft_schema::internal::settings::{Blocked, Encapsulation, Setting, Values};
 
 use crate::{health, install::Chosen, plugin};
@@ -93,6 +95,7 @@ struct HealthArguments {
 #[command(after_help = "Examples:
   weft-cni setup --node n1 --encap-ip 192.0.2.1
   weft-cni setup --node n1 --encap-ip 192.0.2.1 --plugin
+  weft-cni setup --node n1 --encap-ip 192.0.2.1 --plugin --mode policy-only
   weft-cni setup --node n1 --encap-ip 192.0.2.1 --cluster-cidr 10.0.0.0/14 --service-cidr 10.96.0.0/16,198.51.100.0/28")]
 struct SetupArguments {
     /// Name of the node in the cluster or in the nodes file
@@ -102,6 +105,16 @@ struct SetupArguments {
     /// Address that other nodes send tunnel packets to; an interface of this node must have it
     #[arg(long, value_name = "ADDRESS")]
     encap_ip: IpAddr,
+
+    /// Whether weft is the pod network, or enforces policy beside another; policy-only installs the
+    /// plugin before that network, and leads the packets of running pods through the switch
+    #[arg(long, value_name = "MODE", default_value = "full", value_parser = ["full", POLICY_ONLY],
+        requires_if(POLICY_ONLY, "plugin"))]
+    mode: String,
+
+    /// Directory in which the container runtime keeps the CNI results of running pods
+    #[arg(long, value_name = "DIRECTORY", default_value = "/var/lib/cni/results")]
+    results_dir: PathBuf,
 
     /// Datapath of the integration bridge: system or netdev [default: Open vSwitch's, the kernel's]
     #[arg(long, value_name = "TYPE", value_parser = ["system", "netdev"])]

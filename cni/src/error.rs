@@ -164,6 +164,64 @@ pub enum Error {
         /// Number of lost packets.
         lost: u64,
     },
+    /// weft only enforces policy, and the node has no pod network.
+    #[error("{} has no file of another pod network; install one, or wait for its pod", directory.display())]
+    #[doc(hidden)]
+    NoOtherNetwork {
+        /// The directory of the network configurations.
+        directory: PathBuf,
+    },
+    /// The configuration of the other pod network cannot be used.
+    #[error("{}: {problem}; repair the pod network that writes this file", file.display())]
+    #[doc(hidden)]
+    BrokenNetwork {
+        /// Its file.
+        file: PathBuf,
+        /// What is wrong with it.
+        problem: String,
+    },
+    /// Runtimes use another network's file before weft's.
+    #[error(
+        "pods start without weft, because {} comes first by name; rename it, or let it pass pods to 00-weft.conflist",
+        list(files)
+    )]
+    #[doc(hidden)]
+    NetworkComesFirst {
+        /// The earlier files.
+        files: Vec<PathBuf>,
+    },
+    /// The CNI result of the other pod network cannot be used.
+    #[error(
+        "the result of the other pod network {problem}, so weft cannot enforce policy beside it"
+    )]
+    #[doc(hidden)]
+    OtherResult {
+        /// What is wrong with it.
+        problem: String,
+    },
+    /// Another program redirects or filters the frames of a pod.
+    #[error(
+        "interface {interface} has tc filters of another program, so weft cannot enforce policy beside it; remove that program"
+    )]
+    #[doc(hidden)]
+    OtherFilter {
+        /// The pod's interface on the node.
+        interface: String,
+    },
+    /// The kernel is too old for policy beside another pod network.
+    #[error("mode policy-only needs Linux 5.14, and this node runs {release}; upgrade it")]
+    #[doc(hidden)]
+    OldKernel {
+        /// Its release.
+        release: String,
+    },
+    /// The node is set up for the other mode.
+    #[error("this node is set up for mode {mode}; remove weft before you change the mode")]
+    #[doc(hidden)]
+    OtherMode {
+        /// That mode.
+        mode: &'static str,
+    },
     /// No interface has the tunnel address.
     #[error(
         "no interface of this node has the tunnel address {address}; use the address of the interface that reaches the other nodes"

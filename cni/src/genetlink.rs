@@ -4,12 +4,11 @@
 //! because the ioctl alternative needs `unsafe`, and nodes do not always have the `ethtool`
 //! program. Source: `linux/netlink.h`, `linux/genetlink.h`.
 
-use std::{io, os::fd::AsRawFd, time::Duration};
+use std::io;
 
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, connect, recv, send,
-    setsockopt, socket, sockopt::ReceiveTimeout,
-};
+use nix::sys::socket::SockProtocol;
+
+use crate::netlink::{ACK, Socket};
 
 /// Returns the number of a generic netlink family. The kernel loads the module that provides it.
 ///
@@ -41,47 +40,11 @@ pub fn family(name: &str) -> io::Result<u16> {
 /// # Errors
 /// The kernel's error.
 pub fn request(family: u16, command: u8, attributes: &[u8]) -> io::Result<Vec<u8>> {
-    const NLM_F_REQUEST_ACK: u16 = 0x01 | 0x04;
-    const ANSWER_MAX: usize = 64 * 1024;
-    let socket = socket(
-        AddressFamily::Netlink,
-        SockType::Raw,
-        SockFlag::SOCK_CLOEXEC,
-        SockProtocol::NetlinkGeneric,
-    )?;
-    let timeout = nix::sys::time::TimeVal::new(TIMEOUT.as_secs().try_into().unwrap_or(5), 0);
-    setsockopt(&socket, ReceiveTimeout, &timeout)?;
-    connect(socket.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
-    let length = u32::try_from(attributes.len().saturating_add(HEADERS))
-        .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "netlink request too long"))?;
-    let mut message = Vec::with_capacity(attributes.len().saturating_add(HEADERS));
-    message.extend(length.to_ne_bytes());
-    message.extend(family.to_ne_bytes());
-    message.extend(NLM_F_REQUEST_ACK.to_ne_bytes());
-    message.extend([0; 8]); // sequence and port: not needed with one request per socket
-    message.extend([command, 1, 0, 0]);
-    message.extend(attributes);
-    send(socket.as_raw_fd(), &message, MsgFlags::empty())?;
-    let mut answer = Vec::new();
-    let mut buffer = vec![0; ANSWER_MAX];
-    loop {
-        let received = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
-        let mut rest = buffer.get(..received).unwrap_or_default();
-        while let Some((kind, body, next)) = next_message(rest) {
-            if kind == NLMSG_ERROR {
-                let code = body
-                    .get(..4)
-                    .and_then(|bytes| bytes.try_into().ok())
-                    .map_or(0, i32::from_ne_bytes);
-                return match code {
-                    0 => Ok(answer),
-                    code => Err(io::Error::from_raw_os_error(code.saturating_neg())),
-                };
-            }
-            answer = body.get(4..).unwrap_or_default().to_vec();
-            rest = next;
-        }
-    }
+    let (socket, mut answer) = (Socket::open(SockProtocol::NetlinkGeneric)?, Vec::new());
+    socket.request((family, ACK), ([command, 1, 0, 0], attributes), |body| {
+        answer = body.get(4..).unwrap_or_default().to_vec();
+    })?;
+    Ok(answer)
 }
 
 /// Appends a string attribute.
@@ -124,24 +87,11 @@ pub(crate) fn parse(mut bytes: &[u8]) -> Vec<(u16, &[u8])> {
     attributes
 }
 
-/// Returns the type and the body of the first message, and the bytes of all later ones.
-fn next_message(bytes: &[u8]) -> Option<(u16, &[u8], &[u8])> {
-    let length = usize::try_from(u32::from_ne_bytes(bytes.get(..4)?.try_into().ok()?)).ok()?;
-    let body = bytes.get(NETLINK_HEADER..length)?;
-    let rest = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
-    Some((u16_at(bytes, 4)?, body, rest))
-}
-
 fn u16_at(bytes: &[u8], offset: usize) -> Option<u16> {
     Some(u16::from_ne_bytes(
         bytes.get(offset..)?.get(..2)?.try_into().ok()?,
     ))
 }
-
-const NETLINK_HEADER: usize = 16;
-const HEADERS: usize = NETLINK_HEADER + 4;
-const NLMSG_ERROR: u16 = 2;
-const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
@@ -168,7 +118,7 @@ mod tests {
         assert_eq!(parse(&bytes).len(), 2);
         for end in 0..bytes.len() {
             assert!(parse(&bytes[..end]).len() <= 2);
-            let _ = next_message(&bytes[..end]);
+            let _ = crate::netlink::next_message(&bytes[..end]);
         }
     }
 }

@@ -28,6 +28,7 @@ use tokio::{process::Command, time::timeout};
 
 use crate::{
     Error,
+    cover::network::Network,
     machine::runtime::Directories,
     precedence::{PLUGIN, earlier_networks},
     replace::{failed, remove, replace},
@@ -88,6 +89,28 @@ impl Installation {
         })
     }
 
+    /// Writes the files for policy beside another network. Returns the name of that network.
+    pub(crate) fn install_beside(
+        &self,
+        chosen: &Chosen,
+        runtime: Option<&Directories>,
+    ) -> Result<String, Error> {
+        let (files, _) = chosen.complete(runtime)?;
+        let own = files.networks.join(place::FIRST);
+        if !files.networks.exists() {
+            let directory = files.networks;
+            return Err(Error::NoOtherNetwork { directory });
+        }
+        let other = Network::beside(&own)?;
+        let earlier = earlier_networks(&own)?;
+        if !earlier.is_empty() {
+            return Err(Error::NetworkComesFirst { files: earlier });
+        }
+        replace(&files.programs.join(PLUGIN), &self.program, 0o755)?;
+        replace(&own, other.preceding(&own, &self.ovsdb).as_bytes(), 0o644)?;
+        Ok(other.name)
+    }
+
     /// Writes the files. The network comes last, and only if pods can start.
     pub(crate) async fn install(
         &self,
@@ -135,6 +158,17 @@ impl Installation {
 /// A file could not be removed.
 pub fn uninstall_plugin(files: &PluginFiles) -> Result<(), Error> {
     uninstall(&files.into(), None)
+}
+
+/// Returns the directories of the node's runtime. Settings for both make its reply optional.
+pub(crate) async fn ask_runtime(chosen: &Chosen) -> Result<Option<Directories>, Error> {
+    if !chosen.is_from_cluster {
+        return Ok(None);
+    }
+    match crate::machine::runtime::directories().await {
+        Err(_) if chosen.programs.is_some() && chosen.networks.is_some() => Ok(None),
+        directories => directories,
+    }
 }
 
 /// Like [`uninstall_plugin`], in the chosen directories and in those of the runtime.

@@ -7,6 +7,7 @@
 mod alias;
 mod detour;
 mod diverted;
+mod filter;
 mod marked;
 mod route;
 mod unreachable;
@@ -38,6 +39,7 @@ use crate::{
 
 pub(crate) use alias::ALIAS_MAX;
 pub(crate) use detour::Detour;
+pub(crate) use filter::Filter;
 pub use marked::Marked;
 #[expect(deprecated, reason = "still public")]
 pub use route::Way;
@@ -145,18 +147,22 @@ impl Links {
     /// # Errors
     /// The kernel's error.
     pub async fn find(&self, name: &str) -> Result<Option<Link>, Error> {
+        Ok(self.message(name).await?.as_ref().map(Link::from_message))
+    }
+
+    async fn message(&self, name: &str) -> Result<Option<LinkMessage>, Error> {
         // By name rather than from a list: a node has hundreds of interfaces, and every change
         // starts with a lookup.
         let request = self.handle.link().get().match_name(name.to_owned());
         match request.execute().try_next().await {
-            Ok(message) => Ok(message.as_ref().map(Link::from_message)),
+            Ok(message) => Ok(message),
             Err(error) if is_no_device(&error) => Ok(None),
             Err(error) => Err(link_error("lookup", name, error)),
         }
     }
 
     /// Like [`Links::find`], for an interface that must exist.
-    async fn get(&self, name: &str) -> Result<Link, Error> {
+    pub(crate) async fn get(&self, name: &str) -> Result<Link, Error> {
         let missing = || link_failed("lookup", name, io::ErrorKind::NotFound.into());
         self.find(name).await?.ok_or_else(missing)
     }

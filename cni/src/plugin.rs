@@ -10,6 +10,7 @@
 //!
 //! Must not: connect to anything but the node's own Open vSwitch, or print anything but the answer.
 
+mod beside;
 mod command;
 mod configuration;
 mod failure;
@@ -119,6 +120,9 @@ async fn close_connections() {
 async fn run(command: &Command, configuration: &Configuration) -> Result<Option<Value>, Failure> {
     let started = Instant::now();
     let outcome = match command {
+        _ if let Some(own) = &configuration.beside => {
+            beside::run(command, configuration, own).await
+        }
         Command::Add(attachment) => add(attachment, configuration).await.map(Some),
         Command::Del(attachment) => del(attachment, configuration).await.map(|()| None),
         Command::Check(attachment) => compare(attachment, configuration).await.map(|()| None),

@@ -77,7 +77,7 @@ pub(crate) const PLUGIN: &str = "weft-cni";
 /// Endings of the files that container runtimes read.
 const ENDINGS: [&[u8]; 3] = [b".conf", b".conflist", b".json"];
 /// containerd refuses longer files.
-const LENGTH_MAX: u64 = 2 << 20;
+pub(crate) const LENGTH_MAX: u64 = 2 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -9,13 +9,17 @@
 use std::{io, path::Path, time::Duration};
 
 use clap::Parser as _;
+use weft_schema::internal::cover::{MODE, POLICY_ONLY};
 
-use super::{Arguments, Command, FirewallMode, SetupArguments, UninstallArguments, restore};
+use super::{
+    Arguments, Command, FirewallMode, SetupArguments, UninstallArguments, beside, restore,
+};
 use crate::{
-    Awaited, Error, HostSetup, HostUninstall, Setup,
+    Awaited, Error, HostSetup, HostUninstall, Setup, cover,
     host::{HostOptions, OldNetwork, set_up_host_with},
-    install::{self, Chosen, Installation, Place},
-    machine::{firewall, runtime, selinux, within},
+    install::{self, Installation, Place},
+    link::open_links,
+    machine::{firewall, selinux, within},
     ovs::LocalOvsdb,
     problems,
     reattach::{attach_again, record_ports},
@@ -31,8 +35,13 @@ pub(super) async fn set_up(arguments: SetupArguments, words: Vec<String>) -> Res
         return run_steps(arguments).await;
     };
     let _alone = restore::lock(&root).await?;
+    // Beside another network, a boot loses nothing that new pods need.
+    let is_restored = arguments.mode != POLICY_ONLY;
     run_steps(arguments).await?;
-    restore::remember(&root, words).await
+    match is_restored {
+        true => restore::remember(&root, words).await,
+        false => restore::forget(&root).await,
+    }
 }
 
 /// Repeats the last set-up that has succeeded, unless the host has its side of the network.
@@ -68,12 +77,28 @@ async fn run_steps(arguments: SetupArguments) -> Result<(), Error> {
         mtu: arguments.mtu,
         patience,
     };
+    let is_beside = arguments.mode == POLICY_ONLY;
+    record_mode(&mut LocalOvsdb::new(&ovsdb, patience), is_beside).await?;
     setup(&node).await?;
     if let Some(root) = root {
         let is_encrypted = arguments.encryption == "ipsec";
         let mut tunnels = firewall::Tunnels::new(arguments.encapsulation, is_encrypted);
-        tunnels.has_bfd = arguments.bfd;
+        (tunnels.has_bfd, tunnels.are_absent) = (arguments.bfd, is_beside);
         admit_controller(root, &node, arguments.firewall, tunnels).await?;
+    }
+    if is_beside {
+        let plugin_ovsdb = arguments.plugin_ovsdb.as_ref().unwrap_or(&ovsdb);
+        let installation = Installation::read(plugin_ovsdb, Vec::new(), None, Place::First)?;
+        let node = beside::Node {
+            root,
+            ovsdb: &ovsdb,
+            results: arguments.results_dir,
+            patience,
+        };
+        return match beside::set_up(node, installation, arguments.plugin_files.chosen(root)).await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(explain(error, root).await),
+        };
     }
     let host = HostSetup {
         ovsdb: ovsdb.clone(),
@@ -114,10 +139,27 @@ async fn run_steps(arguments: SetupArguments) -> Result<(), Error> {
     let installation = Installation::read(&ovsdb, options.guarded(&host), stock, place)?;
     let chosen = arguments.plugin_files.chosen(root);
     let install = async move || {
-        let runtime = ask_runtime(&chosen).await?;
+        let runtime = install::ask_runtime(&chosen).await?;
         installation.install(&chosen, runtime.as_ref()).await
     };
     within(root, install).await
+}
+
+/// Records the mode for the controller, unless the node has the other one.
+async fn record_mode(ovsdb: &mut LocalOvsdb, is_beside: bool) -> Result<(), Error> {
+    if !is_beside {
+        return match ovsdb.root().await?.external_ids.contains_key(MODE) {
+            true => Err(Error::OtherMode { mode: POLICY_ONLY }),
+            false => Ok(()),
+        };
+    }
+    if open_links()?.find(crate::host::INTERFACE).await?.is_some() {
+        // The Job of the set-up has written the key already.
+        problems::set_external_id(ovsdb, MODE, None).await?;
+        return Err(Error::OtherMode { mode: "full" });
+    }
+    cover::check_kernel()?;
+    problems::set_external_id(ovsdb, MODE, Some(POLICY_ONLY.to_owned())).await
 }
 
 async fn attach_running_pods(ovsdb: &Path, patience: Duration) {
@@ -127,17 +169,6 @@ async fn attach_running_pods(ovsdb: &Path, patience: Duration) {
         Err(error) => {
             tracing::warn!(error = %error.with_causes(), "running pods from before weft's removal are not attached; restart them");
         }
-    }
-}
-
-/// Returns the directories of the node's runtime. Settings for both make its reply optional.
-async fn ask_runtime(chosen: &Chosen) -> Result<Option<runtime::Directories>, Error> {
-    if !chosen.is_from_cluster {
-        return Ok(None);
-    }
-    match runtime::directories().await {
-        Err(_) if chosen.programs.is_some() && chosen.networks.is_some() => Ok(None),
-        directories => directories,
     }
 }
 
@@ -184,11 +215,12 @@ pub(super) async fn uninstall(arguments: UninstallArguments) -> Result<(), Error
     // The plugin first, so that no pod is attached while the host side is removed.
     let chosen = arguments.plugin_files.chosen(root);
     let remove = async move || {
-        let runtime = ask_runtime(&chosen).await;
+        let runtime = install::ask_runtime(&chosen).await;
         let known = runtime.as_ref().ok().cloned().flatten();
         install::uninstall(&chosen, known).and(runtime.map(drop))
     };
     let removed = within(root, remove).await;
+    let removed = removed.and(cover::release_all(&ovsdb).await);
     if let Err(error) = leave_database(&ovsdb, patience.min(RECORD_TIMEOUT)).await {
         tracing::warn!(error = %error.with_causes(), "running pods will need a restart after the next installation");
     }
@@ -209,6 +241,7 @@ pub(super) async fn uninstall(arguments: UninstallArguments) -> Result<(), Error
 async fn leave_database(ovsdb: &Path, patience: Duration) -> Result<(), Error> {
     record_ports(ovsdb, patience).await?;
     let mut ovsdb = LocalOvsdb::new(ovsdb, patience);
+    problems::set_external_id(&mut ovsdb, MODE, None).await?;
     problems::report(&mut ovsdb, problems::NETWORKS, None).await?;
     problems::report(&mut ovsdb, problems::ENCAPSULATION, None).await?;
     problems::report(&mut ovsdb, problems::FIREWALL, None).await

@@ -59,4 +59,4 @@ fn files(directory: &Path) -> impl Iterator<Item = PathBuf> {
 /// The usual name.
 pub(super) const NETWORK: &str = "10-weft.conflist";
 /// A name before those of all common networks, and after that of Multus.
-const FIRST: &str = "00-weft.conflist";
+pub(super) const FIRST: &str = "00-weft.conflist";

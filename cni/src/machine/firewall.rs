@@ -37,6 +37,8 @@ pub(crate) struct Tunnels {
     is_encrypted: bool,
     /// True if routers also send BFD to a replica that may run on this node.
     pub(crate) has_bfd: bool,
+    /// True beside another pod network, where weft has no tunnels and answers no health checks.
+    pub(crate) are_absent: bool,
 }
 
 impl Tunnels {
@@ -49,6 +51,7 @@ impl Tunnels {
             port,
             is_encrypted,
             has_bfd: false,
+            are_absent: false,
         }
     }
 
@@ -219,17 +222,14 @@ fn write_record(reverts: &BTreeSet<Call>) -> Result<(), Error> {
 
 /// Returns the ports of OVSDB, OpenFlow, the tunnels, health checks of load balancers, IKE and BFD.
 pub(crate) fn ports(tunnel: Tunnels) -> impl Iterator<Item = (u16, &'static str)> {
-    let always = [
-        (6640, "tcp"),
-        (6653, "tcp"),
-        (tunnel.port, "udp"),
-        (10_256, "tcp"),
-    ];
+    let always = [(6640, "tcp"), (6653, "tcp")];
+    let own_network = (!tunnel.are_absent).then_some([(tunnel.port, "udp"), (10_256, "tcp")]);
     let ike = tunnel.is_encrypted.then_some((500, "udp"));
     // A router sends from a port of its own, so its packets are no replies (RFC 5881 §4).
     let bfd = tunnel.has_bfd.then_some([(3784, "udp"), (4784, "udp")]);
     always
         .into_iter()
+        .chain(own_network.into_iter().flatten())
         .chain(ike)
         .chain(bfd.into_iter().flatten())
 }
@@ -239,6 +239,7 @@ const PLAIN: Tunnels = Tunnels {
     port: GENEVE,
     is_encrypted: false,
     has_bfd: false,
+    are_absent: false,
 };
 const GENEVE: u16 = 6081;
 const RECORD: &str = "/var/lib/weft/firewall.json";

@@ -169,6 +169,11 @@ impl Attachment {
         self.interface == FIRST
     }
 
+    /// Like [`Attachment::is_first`], and only for the container of a pod.
+    pub(super) fn is_first_of_pod(&self) -> bool {
+        self.is_first() && self.pod.is_some()
+    }
+
     /// Returns the attachment of another interface of the same container.
     pub(super) fn with_interface(&self, interface: &str) -> Attachment {
         Attachment {

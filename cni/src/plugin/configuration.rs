@@ -38,6 +38,11 @@ pub(super) struct Configuration {
     pub dns: Option<Value>,
     /// Networks of pods, hosts and Services, which the node must not reach by its default route.
     pub cluster_networks: Vec<IpNet>,
+    /// This configuration's own file, if weft runs the network of the next file and covers its
+    /// pods.
+    pub beside: Option<PathBuf>,
+    /// All that the runtime has passed.
+    pub given: Value,
     wait: u32,
     bandwidth: Option<BandwidthCapability>,
     ipam: Option<Value>,
@@ -69,7 +74,7 @@ impl Configuration {
                 format!("the network configuration on standard input is not valid JSON: {error}"),
             )
         })?;
-        let raw: Raw = serde_json::from_value(value).map_err(Failure::of_configuration)?;
+        let raw: Raw = Raw::deserialize(&value).map_err(Failure::of_configuration)?;
         let version = Version::named(&raw.cni_version).ok_or_else(|| {
             let known = Version::ALL.map(Version::as_str).join(", ");
             Failure::new(
@@ -101,6 +106,8 @@ impl Configuration {
             dns: raw
                 .dns
                 .filter(|dns| dns.as_object().is_some_and(|dns| !dns.is_empty())),
+            beside: raw.beside,
+            given: value,
             wait: raw.wait,
             bandwidth: raw.runtime_config.bandwidth,
             ipam: raw.ipam,
@@ -168,6 +175,7 @@ struct Raw {
     /// In seconds.
     #[serde(default = "wait")]
     wait: u32,
+    beside: Option<PathBuf>,
     dns: Option<Value>,
     #[serde(default)]
     cluster_networks: Vec<String>,
@@ -237,7 +245,7 @@ fn wait() -> u32 {
     30
 }
 
-const VALID_ATTACHMENTS: &str = "cni.dev/valid-attachments";
+pub(super) const VALID_ATTACHMENTS: &str = "cni.dev/valid-attachments";
 
 #[cfg(test)]
 mod tests {

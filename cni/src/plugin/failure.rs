@@ -49,6 +49,22 @@ pub(super) enum Code {
     Other = 100,
 }
 
+impl Code {
+    /// Returns the code for an error of another plugin, if runtimes act on it.
+    pub(super) fn numbered(number: Option<u64>) -> Code {
+        let known = [
+            Code::UnknownContainer,
+            Code::TryAgain,
+            Code::Unavailable,
+            Code::Limited,
+        ];
+        let mut known = known.into_iter();
+        known
+            .find(|it| Some(*it as u64) == number)
+            .unwrap_or(Code::Other)
+    }
+}
+
 impl Failure {
     /// Creates a failure with a message for users.
     pub(super) fn new(code: Code, message: impl Into<String>) -> Failure {
@@ -78,6 +94,9 @@ impl Failure {
         let (code, message) = match error {
             Error::Timeout { awaited, .. } => (Code::TryAgain, explain(*awaited)),
             Error::Ovsdb { .. } => (Code::TryAgain, explain(Awaited::Connection)),
+            Error::NoOtherNetwork { .. } | Error::BrokenNetwork { .. } => {
+                return Failure::new(Code::InvalidConfiguration, error.with_causes());
+            }
             _ => return Failure::new(Code::Other, error.with_causes()),
         };
         Failure::new(code, message).with_details(error.with_causes())
@@ -112,6 +131,23 @@ impl Failure {
             Error::Refused { .. } => Failure::new(Code::TryAgain, error.with_causes()),
             _ => Failure::of(error),
         }
+    }
+
+    /// Like [`Failure::of_attachment`], for a pod of another network.
+    pub(super) fn of_cover(error: &Error, owner: &str, port: &str) -> Failure {
+        let Error::Timeout {
+            awaited: Awaited::Answer,
+            waited,
+            ..
+        } = error
+        else {
+            return Failure::of_attachment(error, owner, port);
+        };
+        let seconds = waited.as_secs_f32();
+        let message = format!(
+            "{owner} waits for its policies: weft's controller has not installed them within {seconds:.0} s; is it running? Run: weft status"
+        );
+        Failure::new(Code::TryAgain, message).with_details(error.with_causes())
     }
 
     /// Returns the answer for standard output.
