@@ -38,7 +38,7 @@ spec:
           weft-cni uninstall --host-root=/host ${CNI_BIN_DIR:+--plugin-dir="$CNI_BIN_DIR"} ${CNI_CONF_DIR:+--network-dir="$CNI_CONF_DIR"}
           ovs-vsctl --timeout=60 --if-exists del-br br-int -- del-manager -- del-ssl
           rm -rf /etc/openvswitch/weft /var/log/weft-cni.log /var/log/weft-cni.log.1
-          ids='system-id ovn-encap-ip ovn-encap-type ovn-bridge-datapath-type weft-underlay-mtu weft-term weft-format'
+          ids='system-id ovn-encap-ip ovn-encap-type ovn-bridge-datapath-type weft-underlay-mtu weft-term weft-format weft-mode'
           ids="$ids weft-connections weft-own-addresses weft-problem-datapath weft-encryption weft-problem-encryption"
           ovs-vsctl --timeout=60 --no-wait remove open_vswitch . external_ids $ids
           # Setup replaced the system ID of a node's own Open vSwitch. This restores it.

@@ -656,7 +656,26 @@ data:
   underlay.sh: |
     # Runs ovs-vswitchd with the userspace datapath, and moves the node's addresses to one of its bridges. In userspace, tunnel packets can leave the node only
     # through such a bridge. When ovs-vswitchd ends, the addresses move back to the node's interface.
-    #
+
+    start() {
+        ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
+        daemon=$!
+        trap 'kill $daemon' TERM INT
+    }
+
+    ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
+    # A node that is set up keeps its mode, because the controller refuses a change of that setting.
+    if ovs-vsctl --verbose=off get open_vswitch . external_ids:ovn-encap-ip >/dev/null 2>&1; then
+        MODE=$(ovs-vsctl --if-exists get open_vswitch . external_ids:weft-mode | tr -d '"')
+    fi
+    # This mode has no tunnels, so the addresses stay.
+    if [ "$MODE" = policy-only ]; then
+        start
+        trap 'wait; ip link delete ovs-netdev 2>/dev/null || true' EXIT
+        wait $daemon
+        exit
+    fi
+
     # The addresses are saved in a file. If this script is killed, the interface has none, and the next run reads them from there.
     state=/run/openvswitch/underlay
     if [ ! -e $state ]; then
@@ -694,14 +713,11 @@ data:
         [ "$no_ipv6" != 0 ] || routes -6 "$1" "$2" "$gateway6"
     }
 
-    ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
     # --no-wait, because ovs-vswitchd does not run yet.
     ovs-vsctl --no-wait --may-exist add-br br-phy \
         -- set bridge br-phy datapath_type=netdev fail_mode=standalone other_config:hwaddr="$mac" \
         -- --may-exist add-port br-phy "$device"
-    ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
-    daemon=$!
-    trap 'kill $daemon' TERM INT
+    start
 
     restore() { # gives the node its network back, however this script ends
         status=$?
@@ -892,6 +908,8 @@ spec:
       - key: node.kubernetes.io/network-unavailable
       - key: node.kubernetes.io/unschedulable
       - key: node.cloudprovider.kubernetes.io/uninitialized
+        operator: Exists
+      - key: weft.dev/not-set-up
         operator: Exists
       - effect: NoExecute
         key: node.kubernetes.io/unreachable
@@ -1229,13 +1247,14 @@ spec:
               current=$(ovs-vsctl --retry --timeout=300 --if-exists get open_vswitch . external_ids:ovn-bridge-datapath-type)
               # Some distributions run Open vSwitch as its own user, which owns the socket.
               chown -R --reference=/run/openvswitch/db.sock weft
-              datapath=${DATAPATH#auto}
+              datapath=${DATAPATH#auto} mode=${MODE#full}
               [ -z "$current" ] || datapath=
               ovs-vsctl --retry --timeout=300 \
                 set-ssl $PWD/weft/$name-key.pem $PWD/weft/$name-cert.pem $PWD/weft/$name-controllers-ca.pem \
                 -- --inactivity-probe=60000 set-manager "pssl:6640:$listen" \
                 -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
-                  "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
+                  "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath} \
+                  ${mode:+external_ids:weft-mode=$mode}
               # A new CA affects only handshakes. So if one has left, all connections end. A crashed program may have left a socket behind.
               reconnect() {
                 for socket in /run/openvswitch/$1*.ctl; do ! ovs-appctl --timeout=60 -t $socket $2/reconnect || return 0; done
@@ -1250,7 +1269,7 @@ spec:
                 ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                 --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
                 ${ENCRYPTION:+--encryption=$ENCRYPTION} ${BFD:+--bfd} ${BLOCKED_FOR_PODS:+--blocked-for-pods=$BLOCKED_FOR_PODS} \
-                --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
+                --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" ${mode:+--mode=$mode} \
                 ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                 ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
                 --timeout=300 --cluster-cidr=$CLUSTER_CIDRS --service-cidr=$SERVICE_CIDRS --join-cidr=$JOIN_CIDRS
@@ -1268,6 +1287,8 @@ spec:
                   fieldPath: spec.nodeName
             - name: OVS_RUN
               value: /run/openvswitch
+            - name: MODE
+              value: ""
             - name: CLUSTER_CIDRS
               value: ""
             - name: SERVICE_CIDRS
@@ -1862,6 +1883,12 @@ spec:
           valueFrom:
             configMapKeyRef:
               key: datapath
+              name: weft
+              optional: true
+        - name: MODE
+          valueFrom:
+            configMapKeyRef:
+              key: mode
               name: weft
               optional: true
         image: ghcr.io/weft-net/openvswitch:v0.1.0

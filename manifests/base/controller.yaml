@@ -33,6 +33,7 @@ spec:
         - {key: node.kubernetes.io/network-unavailable}
         - {key: node.kubernetes.io/unschedulable}
         - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
+        - {key: weft.dev/not-set-up, operator: Exists}
         - {key: node.kubernetes.io/unreachable, effect: NoExecute, tolerationSeconds: 60}
       nodeSelector: {kubernetes.io/os: linux}
       affinity:

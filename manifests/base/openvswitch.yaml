@@ -73,6 +73,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}
             - name: DATAPATH
               valueFrom: {configMapKeyRef: {name: weft, key: datapath, optional: true}}
+            - name: MODE
+              valueFrom: {configMapKeyRef: {name: weft, key: mode, optional: true}}
           # Not a check: it records the use of the kernel's table of connections for weft status and the metrics. The value is rounded to whole
           # percent, so that the database changes seldom. It also records the node's further addresses, which pods reach without their egress
           # address. A node that is not set up gets no record.

@@ -69,13 +69,14 @@ spec:
                   current=$(ovs-vsctl --retry --timeout=300 --if-exists get open_vswitch . external_ids:ovn-bridge-datapath-type)
                   # Some distributions run Open vSwitch as its own user, which owns the socket.
                   chown -R --reference=/run/openvswitch/db.sock weft
-                  datapath=${DATAPATH#auto}
+                  datapath=${DATAPATH#auto} mode=${MODE#full}
                   [ -z "$current" ] || datapath=
                   ovs-vsctl --retry --timeout=300 \
                     set-ssl $PWD/weft/$name-key.pem $PWD/weft/$name-cert.pem $PWD/weft/$name-controllers-ca.pem \
                     -- --inactivity-probe=60000 set-manager "pssl:6640:$listen" \
                     -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
-                      "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
+                      "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath} \
+                      ${mode:+external_ids:weft-mode=$mode}
                   # A new CA affects only handshakes. So if one has left, all connections end. A crashed program may have left a socket behind.
                   reconnect() {
                     for socket in /run/openvswitch/$1*.ctl; do ! ovs-appctl --timeout=60 -t $socket $2/reconnect || return 0; done
@@ -90,7 +91,7 @@ spec:
                     ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                     --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
                     ${ENCRYPTION:+--encryption=$ENCRYPTION} ${BFD:+--bfd} ${BLOCKED_FOR_PODS:+--blocked-for-pods=$BLOCKED_FOR_PODS} \
-                    --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
+                    --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" ${mode:+--mode=$mode} \
                     ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                     ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
                     --timeout=300 --cluster-cidr=$CLUSTER_CIDRS --service-cidr=$SERVICE_CIDRS --join-cidr=$JOIN_CIDRS
@@ -102,6 +103,7 @@ spec:
                 # The path of the volume "run" on the node.
                 - {name: OVS_RUN, value: /run/openvswitch}
                 # Filled in by the controller from the ConfigMap weft.
+                - {name: MODE, value: ""}
                 - {name: CLUSTER_CIDRS, value: ""}
                 - {name: SERVICE_CIDRS, value: ""}
                 - {name: JOIN_CIDRS, value: ""}

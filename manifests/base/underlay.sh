@@ -1,6 +1,25 @@
 # Runs ovs-vswitchd with the userspace datapath, and moves the node's addresses to one of its bridges. In userspace, tunnel packets can leave the node only
 # through such a bridge. When ovs-vswitchd ends, the addresses move back to the node's interface.
-#
+
+start() {
+    ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
+    daemon=$!
+    trap 'kill $daemon' TERM INT
+}
+
+ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
+# A node that is set up keeps its mode, because the controller refuses a change of that setting.
+if ovs-vsctl --verbose=off get open_vswitch . external_ids:ovn-encap-ip >/dev/null 2>&1; then
+    MODE=$(ovs-vsctl --if-exists get open_vswitch . external_ids:weft-mode | tr -d '"')
+fi
+# This mode has no tunnels, so the addresses stay.
+if [ "$MODE" = policy-only ]; then
+    start
+    trap 'wait; ip link delete ovs-netdev 2>/dev/null || true' EXIT
+    wait $daemon
+    exit
+fi
+
 # The addresses are saved in a file. If this script is killed, the interface has none, and the next run reads them from there.
 state=/run/openvswitch/underlay
 if [ ! -e $state ]; then
@@ -38,14 +57,11 @@ move() { # move FROM TO: moves the node's addresses and routes
     [ "$no_ipv6" != 0 ] || routes -6 "$1" "$2" "$gateway6"
 }
 
-ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
 # --no-wait, because ovs-vswitchd does not run yet.
 ovs-vsctl --no-wait --may-exist add-br br-phy \
     -- set bridge br-phy datapath_type=netdev fail_mode=standalone other_config:hwaddr="$mac" \
     -- --may-exist add-port br-phy "$device"
-ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
-daemon=$!
-trap 'kill $daemon' TERM INT
+start
 
 restore() { # gives the node its network back, however this script ends
     status=$?

@@ -4,6 +4,10 @@
 # hostPaths. weft check prints it.
 profile: generic
 
+# policy-only: the cluster keeps its pod network and kube-proxy, and weft only enforces policy
+# (docs/guide/policy-only.md). To change the mode, remove weft first.
+mode: full
+
 # Keys of the ConfigMap weft (docs/reference/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
 config: {}
 
@@ -49,6 +53,8 @@ controller:
   - key: node.kubernetes.io/network-unavailable
   - key: node.kubernetes.io/unschedulable
   - key: node.cloudprovider.kubernetes.io/uninitialized
+    operator: Exists
+  - key: weft.dev/not-set-up
     operator: Exists
   - effect: NoExecute
     key: node.kubernetes.io/unreachable

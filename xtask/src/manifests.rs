@@ -3,6 +3,7 @@
 //! ```text
 //! manifests/base ───────▶ manifests/weft.yaml ────────────┬▶ manifests/chart (Helm)
 //! manifests/encryption ─▶ manifests/weft-encryption.yaml ─┤
+//! manifests/policy-only ▶ manifests/weft-policy-only.yaml ┤
 //! manifests/uninstall ──▶ manifests/weft-uninstall.yaml ──┴▶ the files with a user's values (`render`)
 //! ```
 //!
@@ -27,6 +28,7 @@ pub(crate) fn write(root: &Path) -> Result<()> {
     for (source, file) in [
         ("base", INSTALLATION),
         ("encryption", ENCRYPTION),
+        ("policy-only", POLICY_ONLY),
         ("uninstall", REMOVAL),
     ] {
         let made = output(
@@ -75,16 +77,24 @@ pub(crate) fn chart(root: &Path) -> Result<[(&'static str, String); 4]> {
                 ]
                 .concat();
             }
+            (Some("DaemonSet"), Some("health")) => {
+                text = format!("{{{{ if not {IS_POLICY_ONLY} -}}}}\n{text}{{{{ end -}}}}\n");
+            }
             _ => {}
         }
         template += &text;
     }
-    // Also with `none`, because the nodes need strongSwan until encryption is switched off.
-    template += "{{ if hasKey $values.config \"encryption\" -}}\n";
-    for (_, text) in objects(root, ENCRYPTION)? {
-        template += &template_of(&text);
+    for (file, condition) in [
+        // Also with `none`, because the nodes need strongSwan until encryption is switched off.
+        (ENCRYPTION, "hasKey $values.config \"encryption\""),
+        (POLICY_ONLY, IS_POLICY_ONLY),
+    ] {
+        template += &format!("{{{{ if {condition} -}}}}\n");
+        for (_, text) in objects(root, file)? {
+            template += &template_of(&text);
+        }
+        template += "{{ end -}}\n";
     }
-    template += "{{ end -}}\n";
     let removal = objects(root, REMOVAL)?.into_iter();
     let removal: String = removal.map(|(_, text)| template_of(&text)).collect();
     let images = images
@@ -207,6 +217,7 @@ fn lift(text: &mut String, indentation: usize, key: &str) -> Result<String> {
 /// The generated files.
 pub(crate) const INSTALLATION: &str = "weft.yaml";
 pub(crate) const ENCRYPTION: &str = "weft-encryption.yaml";
+const POLICY_ONLY: &str = "weft-policy-only.yaml";
 pub(crate) const REMOVAL: &str = "weft-uninstall.yaml";
 /// Keys of `hostPaths`, each with the path of the manifests that it replaces.
 const HOST_PATHS: [(&str, &str); 3] = [
@@ -230,6 +241,10 @@ const VALUES: &str = "
 # hostPaths. weft check prints it.
 profile: generic
 
+# policy-only: the cluster keeps its pod network and kube-proxy, and weft only enforces policy
+# (docs/guide/policy-only.md). To change the mode, remove weft first.
+mode: full
+
 # Keys of the ConfigMap weft (docs/reference/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
 config: {}
 
@@ -245,6 +260,7 @@ removal: false
 
 # Folders of the nodes. The keys, with their defaults:
 ";
+const IS_POLICY_ONLY: &str = "(eq (dig \"mode\" \"\" $values.config) \"policy-only\")";
 const PROFILE: &str = "{{ $values := include \"weft.values\" . | fromYaml -}}\n";
 const OBJECTS: &str = "{{ range (include \"weft.profile\" . | fromYaml).objects -}}
 ---

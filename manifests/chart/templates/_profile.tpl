@@ -15,6 +15,7 @@
 {{- range list "config" "hostPaths" "openvswitch" }}
 {{- $_ := set $values . (get $.Values . | default dict | deepCopy) }}
 {{- end }}
+{{- if eq (.Values.mode | default "full") "policy-only" }}{{ $_ := set $values.config "mode" .Values.mode }}{{ end }}
 {{- range $name, $value := (include "weft.profile" . | fromYaml).values }}
 {{- $path := splitList "." $name }}
 {{- $section := get $values (first $path) }}

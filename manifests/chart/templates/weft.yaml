@@ -665,7 +665,26 @@ data:
   underlay.sh: |
     # Runs ovs-vswitchd with the userspace datapath, and moves the node's addresses to one of its bridges. In userspace, tunnel packets can leave the node only
     # through such a bridge. When ovs-vswitchd ends, the addresses move back to the node's interface.
-    #
+
+    start() {
+        ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
+        daemon=$!
+        trap 'kill $daemon' TERM INT
+    }
+
+    ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
+    # A node that is set up keeps its mode, because the controller refuses a change of that setting.
+    if ovs-vsctl --verbose=off get open_vswitch . external_ids:ovn-encap-ip >/dev/null 2>&1; then
+        MODE=$(ovs-vsctl --if-exists get open_vswitch . external_ids:weft-mode | tr -d '"')
+    fi
+    # This mode has no tunnels, so the addresses stay.
+    if [ "$MODE" = policy-only ]; then
+        start
+        trap 'wait; ip link delete ovs-netdev 2>/dev/null || true' EXIT
+        wait $daemon
+        exit
+    fi
+
     # The addresses are saved in a file. If this script is killed, the interface has none, and the next run reads them from there.
     state=/run/openvswitch/underlay
     if [ ! -e $state ]; then
@@ -703,14 +722,11 @@ data:
         [ "$no_ipv6" != 0 ] || routes -6 "$1" "$2" "$gateway6"
     }
 
-    ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
     # --no-wait, because ovs-vswitchd does not run yet.
     ovs-vsctl --no-wait --may-exist add-br br-phy \
         -- set bridge br-phy datapath_type=netdev fail_mode=standalone other_config:hwaddr="$mac" \
         -- --may-exist add-port br-phy "$device"
-    ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
-    daemon=$!
-    trap 'kill $daemon' TERM INT
+    start
 
     restore() { # gives the node its network back, however this script ends
         status=$?
@@ -1210,13 +1226,14 @@ spec:
               current=$(ovs-vsctl --retry --timeout=300 --if-exists get open_vswitch . external_ids:ovn-bridge-datapath-type)
               # Some distributions run Open vSwitch as its own user, which owns the socket.
               chown -R --reference=/run/openvswitch/db.sock weft
-              datapath=${DATAPATH#auto}
+              datapath=${DATAPATH#auto} mode=${MODE#full}
               [ -z "$current" ] || datapath=
               ovs-vsctl --retry --timeout=300 \
                 set-ssl $PWD/weft/$name-key.pem $PWD/weft/$name-cert.pem $PWD/weft/$name-controllers-ca.pem \
                 -- --inactivity-probe=60000 set-manager "pssl:6640:$listen" \
                 -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
-                  "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
+                  "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath} \
+                  ${mode:+external_ids:weft-mode=$mode}
               # A new CA affects only handshakes. So if one has left, all connections end. A crashed program may have left a socket behind.
               reconnect() {
                 for socket in /run/openvswitch/$1*.ctl; do ! ovs-appctl --timeout=60 -t $socket $2/reconnect || return 0; done
@@ -1231,7 +1248,7 @@ spec:
                 ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                 --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
                 ${ENCRYPTION:+--encryption=$ENCRYPTION} ${BFD:+--bfd} ${BLOCKED_FOR_PODS:+--blocked-for-pods=$BLOCKED_FOR_PODS} \
-                --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
+                --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" ${mode:+--mode=$mode} \
                 ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                 ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
                 --timeout=300 --cluster-cidr=$CLUSTER_CIDRS --service-cidr=$SERVICE_CIDRS --join-cidr=$JOIN_CIDRS
@@ -1249,6 +1266,8 @@ spec:
                   fieldPath: spec.nodeName
             - name: OVS_RUN
               value: {{ $values.hostPaths.openvswitchRun | default "/run/openvswitch" | quote }}
+            - name: MODE
+              value: ""
             - name: CLUSTER_CIDRS
               value: ""
             - name: SERVICE_CIDRS
@@ -1658,6 +1677,7 @@ spec:
   policyName: weft-setup
   validationActions:
   - Deny
+{{ if not (eq (dig "mode" "" $values.config) "policy-only") -}}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -1757,6 +1777,7 @@ spec:
           path: /
           type: Directory
         name: host
+{{ end -}}
 {{ if dig "install" true $values.openvswitch -}}
 ---
 apiVersion: apps/v1
@@ -1844,6 +1865,12 @@ spec:
           valueFrom:
             configMapKeyRef:
               key: datapath
+              name: weft
+              optional: true
+        - name: MODE
+          valueFrom:
+            configMapKeyRef:
+              key: mode
               name: weft
               optional: true
         image: {{ .Values.images.openvswitch | quote }}
@@ -2245,6 +2272,139 @@ spec:
         name: authorities
   updateStrategy:
     type: OnDelete
+{{ end -}}
+{{ if (eq (dig "mode" "" $values.config) "policy-only") -}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-taint
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - nodes
+  verbs:
+  - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-taint
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: weft-taint
+subjects:
+- kind: ServiceAccount
+  name: weft
+  namespace: weft-system
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-reported
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.userInfo.username != 'system:serviceaccount:weft-system:weft'
+    name: others
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - pods
+      - pods/status
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - bindings
+      - pods/binding
+  validations:
+  - expression: variables.after == variables.before || variables.after == '' && request.?subResource.orValue('')
+      == 'status'
+    message: only weft may write the annotation weft.dev/reported
+    reason: Forbidden
+  variables:
+  - expression: dyn(object).metadata.?annotations[?'weft.dev/reported'].orValue('')
+    name: after
+  - expression: 'request.operation == ''UPDATE'' ? dyn(oldObject).metadata.?annotations[?''weft.dev/reported''].orValue('''')
+      : '''''
+    name: before
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-taint
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.userInfo.username == 'system:serviceaccount:weft-system:weft'
+    name: controller
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - nodes
+  validations:
+  - expression: '[''labels'', ''annotations'', ''finalizers'', ''ownerReferences''].all(field,
+      variables.after.metadata[?field] == variables.before.metadata[?field]) && variables.spec.all(either,
+      either.all(field, field == ''taints'' || variables.spec[0][?field] == variables.spec[1][?field]))
+      && variables.spec[0].?taints.orValue([]) == variables.spec[1].?taints.orValue([]).filter(it,
+      it.key != ''weft.dev/not-set-up'')'
+    message: weft may only remove the taint weft.dev/not-set-up from a Node
+    reason: Forbidden
+  variables:
+  - expression: dyn(object)
+    name: after
+  - expression: dyn(oldObject)
+    name: before
+  - expression: '[variables.after, variables.before].map(it, it.?spec.orValue({}))'
+    name: spec
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-reported
+spec:
+  policyName: weft-reported
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-taint
+spec:
+  policyName: weft-taint
+  validationActions:
+  - Deny
 {{ end -}}
 {{ range (include "weft.profile" . | fromYaml).objects -}}
 ---

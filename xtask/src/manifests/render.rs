@@ -10,7 +10,8 @@ use std::{collections::BTreeMap, fs, path::Path};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use super::{ENCRYPTION, HOST_PATHS, INSTALLATION, REMOVAL, images, objects, substitute};
+use super::{ENCRYPTION, HOST_PATHS, INSTALLATION, POLICY_ONLY, REMOVAL};
+use super::{images, objects, substitute};
 
 /// Values of the chart by their dotted names, such as `config.mtu`.
 pub(crate) type Values = BTreeMap<String, String>;
@@ -25,6 +26,10 @@ pub(crate) fn parse(words: &[String]) -> Result<Values> {
         match name.split_once('.').unwrap_or((name, "")) {
             ("profile", "") | ("images", "weft" | "openvswitch" | "setup") => {}
             ("config", key) if !key.is_empty() => {}
+            ("mode", "") => {
+                let is_known = matches!(value, "full" | "policy-only");
+                ensure!(is_known, "{word}: write full or policy-only");
+            }
             ("openvswitch", "install") => {
                 ensure!(
                     matches!(value, "true" | "false"),
@@ -47,6 +52,10 @@ pub(crate) fn parse(words: &[String]) -> Result<Values> {
 pub(crate) fn write(root: &Path, given: &Values, folder: &Path) -> Result<()> {
     let profile = profile(root, given.get("profile").map_or("generic", String::as_str))?;
     let mut values = given.clone();
+    if let Some(mode) = given.get("mode").filter(|it| *it != "full") {
+        values.insert("config.mode".to_owned(), mode.clone());
+    }
+    let is_beside = values.get("config.mode").is_some_and(|it| it != "full");
     for (name, value) in profile["values"].as_object().into_iter().flatten() {
         let text = value.as_str().map_or(value.to_string(), str::to_owned);
         values.entry(name.clone()).or_insert(text);
@@ -63,6 +72,9 @@ pub(crate) fn write(root: &Path, given: &Values, folder: &Path) -> Result<()> {
         if file == INSTALLATION && settings.contains_key("encryption") {
             objects_of_file.extend(objects(root, ENCRYPTION)?);
         }
+        if file == INSTALLATION && is_beside {
+            objects_of_file.extend(objects(root, POLICY_ONLY)?);
+        }
         for (object, text) in objects_of_file {
             let mut text = substitute(&text, &images, |name, default| {
                 json!(values.get(name).map_or(default, String::as_str)).to_string()
@@ -72,6 +84,7 @@ pub(crate) fn write(root: &Path, given: &Values, folder: &Path) -> Result<()> {
                     text += &format!("data: {}\n", json!(settings));
                 }
                 (Some("DaemonSet"), Some("openvswitch")) if has_own_switch => continue,
+                (Some("DaemonSet"), Some("health")) if is_beside => continue,
                 _ => {}
             }
             all += &text;
