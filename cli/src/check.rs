@@ -9,6 +9,7 @@
 
 mod answer;
 mod balancers;
+mod beside;
 mod cilium;
 mod cluster;
 mod memory;
@@ -41,6 +42,7 @@ use crate::terminal::in_one_line;
   weft check
   weft check --context production --json | jq .values
   weft check --set openvswitch.install=false
+  weft check --set mode=policy-only
   weft check --set config.migrateFrom=10.244.0.0/16
 
 It only reads from the API server, so it cannot test the nodes' firewalls and kernels. After the installation, weft doctor does.

@@ -12,11 +12,14 @@ use std::collections::BTreeMap;
 use serde_json::json;
 use weft_inspect::Answer;
 use weft_inspect::internal::{Report, count, list};
+use weft_schema::internal::cover::POLICY_ONLY;
 
 use super::cluster::Cluster;
 use super::networks::join;
 use super::values::Values;
-use super::{balancers, cilium, memory, networks, nodes, platform, rivals, taints, webhooks};
+use super::{
+    balancers, beside, cilium, memory, networks, nodes, platform, rivals, taints, webhooks,
+};
 
 /// Runs all checks, and returns their findings with the commands that install weft. `given` has the
 /// values of `--set`.
@@ -36,8 +39,17 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
     if let Some(notice) = weft_operator::internal::unknown_keys(&values.settings()) {
         report.warning(&format!("config.{notice}."), &[]);
     }
-    rivals::check(cluster, &values, &mut report);
-    balancers::check(cluster, &mut values, &mut report);
+    let was_beside = cluster.settings["data"]["mode"] == POLICY_ONLY;
+    if cluster.has_weft() && was_beside != values.is_policy_only() {
+        let advice = "To change it, remove weft first (docs/guide/installation.md#removal).";
+        report.problem("weft is installed in the other mode.", &[advice]);
+    }
+    if values.is_policy_only() {
+        beside::check(cluster, &mut values, &mut report);
+    } else {
+        rivals::check(cluster, &values, &mut report);
+        balancers::check(cluster, &mut values, &mut report);
+    }
     cilium::check(cluster, &mut values, &mut report);
     webhooks::check(cluster, &mut report);
     nodes::check(cluster, &values, &mut report);
@@ -70,12 +82,9 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
         "values": values.explicit,
         "commands": {"helm": helm, "make": make},
     });
-    let fields = vec![
-        ("pods", pods),
-        ("Services", services),
-        ("hosts", hosts),
-        ("firewall", firewall),
-    ];
+    let mut fields = vec![("pods", pods), ("Services", services)];
+    fields.extend((!values.is_policy_only()).then_some(("hosts", hosts)));
+    fields.push(("firewall", firewall));
     let listing = format!("\nInstall from the sources:\n  {make}\nOr with Helm:\n  {helm}\n");
     report.answer(&subject, fields, listing, facts)
 }
@@ -84,6 +93,7 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
 fn firewall(values: &Values) -> (Vec<&'static str>, String) {
     let encapsulation = values.get("config.encapsulation");
     let mut needed = match encapsulation.as_deref() {
+        _ if values.is_policy_only() => Vec::new(),
         Some("vxlan") => vec![("4789/udp", "UDP 4789")],
         _ => vec![("6081/udp", "UDP 6081")],
     };

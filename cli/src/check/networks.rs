@@ -61,6 +61,11 @@ fn choose_all(
     for (key, field, candidates) in roles {
         let value = format!("config.{key}");
         let default = field(configuration(cluster, values)?);
+        // The other network has chosen them. Those of a cloud also contain the nodes.
+        if key == "clusterCIDRs" && values.is_policy_only() {
+            taken.extend(of(&default, key));
+            continue;
+        }
         if !cluster.has_weft()
             && values.get(&value).is_none()
             && let Some(chosen) = replacement(&default, candidates, &services, &taken)

@@ -15,6 +15,13 @@ use super::values::Values;
 
 /// `values` are the Helm values to install with, and `used` is the configuration that they give.
 pub(super) fn check(cluster: &Cluster, values: &Values, used: &Configuration, report: &mut Report) {
+    if !values.is_policy_only() {
+        check_routes(cluster, values, used, report);
+    }
+    check_dns(cluster, values, report);
+}
+
+fn check_routes(cluster: &Cluster, values: &Values, used: &Configuration, report: &mut Report) {
     let profile = values.profile;
     for caveat in &profile.caveats {
         report.warning(caveat, &[]);
@@ -53,7 +60,6 @@ pub(super) fn check(cluster: &Cluster, values: &Values, used: &Configuration, re
             );
         }
     }
-    check_dns(cluster, values, report);
 }
 
 fn check_dns(cluster: &Cluster, values: &Values, report: &mut Report) {

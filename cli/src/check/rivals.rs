@@ -11,14 +11,50 @@ use weft_inspect::internal::{Report, list};
 
 use super::cluster::{Cluster, full_name, items, name, text};
 use super::networks::{of_present_pods, parse};
+use super::profile::Profile;
 use super::values::Values;
+
+/// The programs that were found, each for a sentence.
+pub(super) struct Rivals {
+    pub(super) network: Option<String>,
+    pub(super) proxy: Option<String>,
+}
+
+impl Rivals {
+    pub(super) fn of(cluster: &Cluster, profile: &Profile) -> Rivals {
+        // A kubelet reports Ready only if its runtime has the configuration of a network.
+        let unnamed = || {
+            let nodes = cluster.nodes_that(|node| is_ready(node) && !cluster.has_weft())?;
+            Some(format!("a CNI configuration on {nodes}"))
+        };
+        let network = running(cluster, named(NETWORKS))
+            .or_else(|| built_in(cluster, profile, "--flannel-backend", "none"))
+            .or_else(unnamed);
+        let proxy = running(cluster, is_kube_proxy)
+            .or_else(|| built_in(cluster, profile, "--disable-kube-proxy", "true"))
+            .or_else(|| {
+                Some(format!(
+                    "static pods such as {}",
+                    name(cluster.proxy_pods.first()?)
+                ))
+            });
+        Rivals { network, proxy }
+    }
+}
+
+/// Names the servers whose command line does not switch a part of the distribution off.
+pub(super) fn built_in(
+    cluster: &Cluster,
+    profile: &Profile,
+    option: &str,
+    off: &str,
+) -> Option<String> {
+    let nodes = cluster.nodes_that(|node| lacks(node, &profile.arguments, option, off))?;
+    Some(format!("a part of {} on {nodes}", profile.title))
+}
 
 pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
     let profile = values.profile;
-    let built_in = |option, wanted| {
-        let nodes = cluster.nodes_that(|node| lacks(node, &profile.arguments, option, wanted))?;
-        Some(format!("a part of {} on {nodes}", profile.title))
-    };
     if let Some(sets) = running(cluster, named(BRIDGE_OWNERS)) {
         return report.problem(
             &format!("Another pod network owns the bridge br-int: {sets}."),
@@ -28,33 +64,24 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
             ],
         );
     }
-    // A kubelet reports Ready only if its runtime has the configuration of a network.
-    let unnamed = || {
-        let nodes = cluster.nodes_that(|node| is_ready(node) && !cluster.has_weft())?;
-        Some(format!("a CNI configuration on {nodes}"))
-    };
-    let network = running(cluster, named(NETWORKS))
-        .or_else(|| built_in("--flannel-backend", "none"))
-        .or_else(unnamed);
-    let proxy = running(cluster, is_kube_proxy)
-        .or_else(|| built_in("--disable-kube-proxy", "true"))
-        .or_else(|| {
-            Some(format!(
-                "static pods such as {}",
-                name(cluster.proxy_pods.first()?)
-            ))
-        });
+    let Rivals { network, proxy } = Rivals::of(cluster, profile);
     if let Some(old) = values.get("config.migrateFrom") {
         return check_migration(cluster, &old, proxy.is_some(), report);
     }
     if let Some(network) = &network {
         let old = Some(of_present_pods(cluster)).filter(|it| !it.is_empty());
         let old = old.unwrap_or("ITS-POD-NETWORKS".to_owned());
+        let offer = match obstacle(cluster) {
+            None => OFFER,
+            Some(_) => ["", ""],
+        };
         report.problem(
             &format!("The cluster has another pod network: {network}."),
             &[
                 "To move to weft without an outage, follow docs/guide/migration.md, and check again with the networks of its pods:",
                 &format!("weft check --set config.migrateFrom={old}"),
+                offer[0],
+                offer[1],
                 &prefixed("For a new cluster: ", &profile.network),
             ],
         );
@@ -104,7 +131,7 @@ fn check_migration(cluster: &Cluster, old: &str, has_proxy: bool, report: &mut R
     }
 }
 
-fn named(names: &[&str]) -> impl Fn(&Value) -> bool {
+pub(super) fn named(names: &[&str]) -> impl Fn(&Value) -> bool {
     |set| names.contains(&name(set))
 }
 
@@ -163,6 +190,30 @@ fn prefixed(prefix: &str, advice: &str) -> String {
         false => format!("{prefix}{advice}"),
     }
 }
+
+/// Returns why weft cannot work beside the cluster's network, as a sentence.
+pub(super) fn obstacle(cluster: &Cluster) -> Option<String> {
+    [
+        (BRIDGE_OWNERS, "it owns the bridge br-int"),
+        (MULTUS, "its CNI file comes before that of weft"),
+        (REDIRECTORS, "its filters lead packets past those of weft"),
+    ]
+    .into_iter()
+    .find_map(|(names, reason)| {
+        let sets = running(cluster, named(names))?;
+        Some(format!("weft cannot work beside {sets}: {reason}."))
+    })
+}
+
+const MULTUS: &[&str] = &["kube-multus-ds", "multus", "rke2-multus"];
+
+/// DaemonSets of Cilium.
+const REDIRECTORS: &[&str] = &["anetd", "cilium"];
+
+const OFFER: [&str; 2] = [
+    "To keep it, and let weft only enforce policy, follow docs/guide/policy-only.md:",
+    "weft check --set mode=policy-only",
+];
 
 /// DaemonSets of networks that are built on Open vSwitch, with the same name of the bridge.
 const BRIDGE_OWNERS: &[&str] = &["antrea-agent", "kube-ovn-cni", "ovnkube-node"];

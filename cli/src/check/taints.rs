@@ -35,7 +35,7 @@ fn obstacles(node: &Value) -> Vec<&str> {
 }
 
 /// The controller's tolerations without a time limit. A test compares them with the manifest.
-pub(super) const TOLERATED: [&str; 8] = [
+pub(super) const TOLERATED: [&str; 9] = [
     "node-role.kubernetes.io/control-plane",
     "node-role.kubernetes.io/master",
     "node-role.kubernetes.io/etcd",
@@ -44,4 +44,5 @@ pub(super) const TOLERATED: [&str; 8] = [
     "node.kubernetes.io/network-unavailable",
     "node.kubernetes.io/unschedulable",
     "node.cloudprovider.kubernetes.io/uninitialized",
+    weft_schema::internal::cover::NOT_SET_UP,
 ];

@@ -1,5 +1,6 @@
 //! Tables of clusters, and what the check answers for each.
 
+mod beside;
 mod memory;
 mod surroundings;
 

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use weft_schema::internal::cover::POLICY_ONLY;
 
 use super::cluster::{Cluster, items, name, text};
 use super::profile::{self, Profile};
@@ -33,7 +34,10 @@ pub(super) fn parse(word: &str) -> Result<(String, String), String> {
         ("openvswitch", "install") if !matches!(value, "true" | "false") => {
             Err("write true or false".to_owned())
         }
-        ("profile", "") | ("openvswitch", "install") => Ok(()),
+        ("mode", "") if !matches!(value, "full" | POLICY_ONLY) => {
+            Err("write full or policy-only".to_owned())
+        }
+        ("profile" | "mode", "") | ("openvswitch", "install") => Ok(()),
         ("hostPaths", _) if !value.starts_with('/') => Err("write an absolute path".to_owned()),
         ("hostPaths", key) if HOST_PATHS.iter().any(|known| known.0 == key) => Ok(()),
         ("config" | "controller" | "images", key) if !key.is_empty() => Ok(()),
@@ -66,6 +70,10 @@ impl Values {
             }
         }
         values.explicit.extend(given.clone());
+        // The chart takes this setting under both names.
+        if let Some(mode) = values.explicit.remove("config.mode") {
+            values.explicit.entry("mode".to_owned()).or_insert(mode);
+        }
         values.set("profile", profile.name.clone());
         values
     }
@@ -76,6 +84,10 @@ impl Values {
         value.filter(|value| !value.trim().is_empty())
     }
 
+    pub(super) fn is_policy_only(&self) -> bool {
+        self.get("mode").as_deref() == Some(POLICY_ONLY)
+    }
+
     pub(super) fn set(&mut self, name: &str, value: String) {
         self.explicit.insert(name.to_owned(), value);
     }
@@ -84,7 +96,8 @@ impl Values {
     pub(super) fn settings(&self) -> BTreeMap<String, String> {
         let names = self.profile.values.keys().chain(self.explicit.keys());
         let setting = |name: &String| Some((name.strip_prefix("config.")?.into(), self.get(name)?));
-        names.filter_map(setting).collect()
+        let mode = self.get("mode").map(|it| ("mode".to_owned(), it));
+        names.filter_map(setting).chain(mode).collect()
     }
 
     /// Returns the command that installs published images.
