@@ -11,6 +11,7 @@
 
 mod added;
 mod attached;
+mod beside;
 mod changes;
 #[allow(dead_code, reason = "`make bench-scale` uses the other functions")]
 #[path = "../scale/src/child.rs"]
@@ -180,6 +181,8 @@ enum Measurement {
     Peers,
     /// Throughput in Geneve, in VXLAN, without encapsulation and with encryption; needs root
     Underlay,
+    /// Throughput and connections of another pod network, without and with weft; needs root
+    PolicyOnly,
     /// Packets through a Service on weft and on OVN, beside a plain switch; needs root
     Ovn,
 }
@@ -210,6 +213,9 @@ fn main() -> Result<ExitCode> {
                 }
                 None if arguments.only == [Measurement::LiveMigration] => {
                     live_migration::measure(weft, &mut report).await
+                }
+                None if arguments.only == [Measurement::PolicyOnly] => {
+                    beside::measure(weft, &arguments.plugin, &mut report).await
                 }
                 None if arguments.only == [Measurement::Routes] => {
                     routes::measure(weft, &mut report).await
@@ -244,12 +250,14 @@ fn main() -> Result<ExitCode> {
         (Measurement::Watchers, "watchers"),
         (Measurement::Largest, "largest"),
         (Measurement::Peers, "peers"),
+        (Measurement::PolicyOnly, "policy-only"),
     ];
     for (measurement, name) in with_packets {
         if arguments.only.is_empty() || arguments.only.contains(&measurement) {
             let rounds = format!("--rounds={}", arguments.rounds);
-            let weft = arguments.weft.clone();
-            let words = [name.into(), rounds.into(), "--weft".into(), weft.into()];
+            let mut words = vec![name.into(), rounds.into()];
+            words.extend(["--weft".into(), arguments.weft.clone().into()]);
+            words.extend(["--plugin".into(), arguments.plugin.clone().into()]);
             let code = sandbox::run_inside(words)?.code;
             if code != ExitCode::SUCCESS {
                 return Ok(code);
