@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart manifests/chart/profiles.yaml -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'lab/*' -not -path 'simulator/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn bench-proxy fuzz fmt lint api docs nightly clean
+.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-policy-only e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn bench-proxy fuzz fmt lint api docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,6 +51,9 @@ e2e-upgrade: ## the same cluster, upgraded from commit 7a71c02e to this tree wit
 e2e-migration: ## the same cluster, moved from a routed network with kube-proxy to weft without a failed request
 	@$(SETUP) build kind -- cargo xtask e2e --migration $(CASES)
 
+e2e-policy-only: ## the same cluster with Flannel, and with a routed network, while weft only enforces policy (CASES=ptp:: selects one)
+	@$(SETUP) build kind conformance flannel -- cargo xtask e2e --policy-only $(CASES)
+
 e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the released manifest and the kernel datapath (CASES=word selects some)
 	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(VM) $(CASES)
 
@@ -87,6 +90,7 @@ bench: build plugin ## the measurements behind the numbers in docs/performance (
 	@$(if $(filter-out ovn,$(BENCH)),,$(SETUP) fabric ovn -- xtask/as-root.sh target/release/weft-bench ovn)
 	@$(if $(filter-out ovn,$(BENCH)),,$(SETUP) build fabric ovn vm -- cargo xtask vm --count-instructions -- target/release/weft-bench ovn)
 	@$(if $(filter-out underlay,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench underlay)
+	@$(if $(filter-out policy-only,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench policy-only)
 	@$(if $(filter-out record,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench record)
 	@$(if $(filter-out peers,$(BENCH)),,$(SETUP) build fabric test vm -- cargo xtask vm --count-instructions -- target/release/weft-bench peers)
 	@$(if $(filter largest,$(BENCH)),$(SETUP) build fabric test vm -- cargo xtask vm -- target/release/weft-bench largest)

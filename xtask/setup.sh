@@ -12,6 +12,7 @@
 # browser: a headless Chromium.            machines: the tools for a cluster of virtual machines.
 # neutron: OpenStack's Neutron, in a virtual environment of Python below target.
 # conformance: Kubernetes' own tests, built with Go.
+# flannel: Flannel's daemon and CNI plugin, built with Go.
 # ovn: the daemons that measurements compare weft with.
 # apiserver: etcd and kube-apiserver.      debian: the tools that install a newer Debian into a folder.
 # servers: the HTTP programs that the proxy is tested and measured with.
@@ -154,6 +155,25 @@ install_conformance() {
     ) >&2
 }
 
+# Debian has no package of Flannel. Its CNI plugin is the last one that the CNI project has released.
+install_flannel() {
+    folder=${XDG_CACHE_HOME:-$HOME/.cache}/weft/flannel-v0.28.10
+    PATH="$PATH:$folder"
+    [ ! -x "$folder/flanneld" ] || return 0
+    command -v go >/dev/null 2>&1 || die "go is missing: install Go 1.26 or newer, see https://go.dev/dl"
+    say "building Flannel into $folder"
+    module=github.com/flannel-io/flannel@${folder##*-}
+    mkdir -p "$folder"
+    GOBIN=$folder CGO_ENABLED=0 go install github.com/containernetworking/plugins/plugins/meta/flannel@v0.9.1 >&2
+    (
+        cd "$folder" && go mod download "$module" && rm -rf module
+        cp -r --no-preserve=mode "$(go list -m -f '{{.Dir}}' "$module")" module && cd module
+        # The tests need no backend for a cloud, which would need that cloud's library.
+        sed -i '/backend\/tencentvpc"/d' main.go
+        go build -buildvcs=false -o ../flanneld .
+    ) >&2
+}
+
 # Debian's Neutron is years old. The copy of the requirements marks a complete installation.
 install_neutron() {
     WEFT_NEUTRON=$PWD/target/tools/neutron
@@ -170,8 +190,8 @@ jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | conformance | ovn | apiserver | servers | debian) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, ovn, apiserver, servers or debian, then -- and a command" ;;
+    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | conformance | flannel | ovn | apiserver | servers | debian) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, flannel, ovn, apiserver, servers or debian, then -- and a command" ;;
     esac
     shift
 done
@@ -291,6 +311,7 @@ case $jobs in *" apiserver "*) install_api_server ;; esac
 install_packages
 case $jobs in *" neutron "*) install_neutron ;; esac
 case $jobs in *" conformance "*) install_conformance ;; esac
+case $jobs in *" flannel "*) install_flannel ;; esac
 case $jobs in *" build "* | *" lint "*) install_rust ;; esac
 case $jobs in *" lint "*) install_components ;; esac
 

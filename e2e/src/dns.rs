@@ -46,6 +46,14 @@ impl Dnsmasq {
     /// # Errors
     /// If the program is missing.
     pub fn start(pod: &Pod, options: &[String]) -> anyhow::Result<Dnsmasq> {
+        Dnsmasq::start_in(pod.netns(), options)
+    }
+
+    /// Like [`Dnsmasq::start`], in any network namespace.
+    ///
+    /// # Errors
+    /// If dnsmasq is missing.
+    pub fn start_in(netns: &weft_cni::netns::Netns, options: &[String]) -> anyhow::Result<Dnsmasq> {
         let mut command = Command::new("dnsmasq");
         command
             .args(["--no-daemon", "--conf-file=/dev/null", "--log-facility=-"])
@@ -53,7 +61,7 @@ impl Dnsmasq {
             .args(options)
             .stdin(Stdio::null())
             .stderr(Stdio::null());
-        let child = pod.netns().run(|| command.spawn())?;
+        let child = netns.run(|| command.spawn())?;
         Ok(Dnsmasq(
             child.context("dnsmasq, of the package dnsmasq-base")?,
         ))

@@ -17,6 +17,8 @@ pub(crate) enum Suite {
     Faults,
     /// The move from another network.
     Migration,
+    /// Policy beside another network.
+    PolicyOnly,
     /// Suites of the Kubernetes project.
     Conformance,
     /// An upgrade from this tag or commit. Empty means [`PREVIOUS`].
@@ -48,6 +50,7 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
         Suite::Usual => &mut test,
         Suite::Faults => test.env("WEFT_SUITE", "faults"),
         Suite::Migration => test.env("WEFT_SUITE", "migration"),
+        Suite::PolicyOnly => test.env("WEFT_SUITE", "policy-only"),
         Suite::Conformance => test.env("WEFT_SUITE", "conformance"),
         Suite::Upgrade(_) if env::var("WEFT_SUITE").is_ok_and(|it| it == "upgrade-features") => {
             &mut test

@@ -150,6 +150,9 @@ enum Task {
         /// Start with another network and kube-proxy, and move the cluster to weft
         #[arg(long, conflicts_with_all = ["faults", "upgrade_from", "conformance"])]
         migration: bool,
+        /// Keep another network and kube-proxy, and let weft enforce policy beside them
+        #[arg(long, conflicts_with_all = ["faults", "upgrade_from", "conformance", "migration"])]
+        policy_only: bool,
         /// Names of cases, or parts of names
         cases: Vec<String>,
     },
@@ -225,6 +228,7 @@ fn main() -> ExitCode {
             upgrade_from,
             conformance,
             migration,
+            policy_only,
             cases,
         } => {
             let suite = match upgrade_from {
@@ -232,6 +236,7 @@ fn main() -> ExitCode {
                 None if faults => e2e::Suite::Faults,
                 None if conformance => e2e::Suite::Conformance,
                 None if migration => e2e::Suite::Migration,
+                None if policy_only => e2e::Suite::PolicyOnly,
                 None => e2e::Suite::Usual,
             };
             e2e::run(&root, &suite, &cases)

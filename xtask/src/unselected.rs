@@ -102,6 +102,7 @@ fn of_clusters(program: &Path, calls: &[Call]) -> Result<BTreeSet<String>> {
             "e2e-faults" => "faults",
             "e2e-machines" => "machines",
             "e2e-migration" => "migration",
+            "e2e-policy-only" => "policy-only",
             "e2e-upgrade" => named.unwrap_or("upgrade"),
             _ => continue,
         };

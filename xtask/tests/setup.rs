@@ -114,7 +114,7 @@ fn an_unknown_job_is_refused_by_name() {
         .expect_err("refused");
     assert_eq!(
         refused,
-        "setup: unknown job 'biuld'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, ovn, apiserver, servers or debian, then -- and a command\n"
+        "setup: unknown job 'biuld'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, flannel, ovn, apiserver, servers or debian, then -- and a command\n"
     );
 }
 

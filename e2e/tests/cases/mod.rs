@@ -9,6 +9,7 @@ mod attach;
 mod autoconfiguration;
 mod bad_input;
 mod basic;
+mod beside;
 mod bgp;
 mod by_hand;
 mod by_nbctl;
@@ -134,6 +135,13 @@ cases! {
     cni::stock_plugins_accept_the_result_of_weft_cni,
     cni::a_pods_bandwidth_limit_survives_a_restart_of_the_switch.datapath(),
     cni::the_limit_for_what_a_pod_sends_survives_a_restart_of_the_switch.datapath().kernel_only("a kernel without the datapath may also lack policing"),
+    beside::policies_hold_beside_a_bridge_and_a_routed_network.datapath(),
+    beside::a_pod_cannot_forge_the_tags_or_marks_of_the_filters_or_an_address.datapath(),
+    beside::ciliums_entities_hold_beside_another_network_and_http_rules_fail_closed,
+    beside::policies_of_the_cluster_and_domain_names_hold_beside_another_network,
+    beside::installing_and_removing_keep_open_connections_and_leave_the_node_as_it_was.datapath(),
+    beside::connections_beside_another_network_survive_restarts_of_the_controller_and_the_switch,
+    beside::the_plugin_follows_the_other_networks_file_and_a_failed_pod_leaves_nothing_behind,
     probing::a_probe_distinguishes_pods_with_the_same_address,
     basic::pods_from_yaml_on_two_nodes_reach_each_other,
     basic::tenants_with_the_same_addresses_are_isolated,

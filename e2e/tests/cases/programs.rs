@@ -29,6 +29,8 @@ pub(super) enum Setting {
     Whole,
     /// The same, with the host networks of the nodes.
     WithHosts,
+    /// The same, beside another pod network.
+    Beside,
     /// `weft run` on a separate host of the underlay.
     Remote,
     /// `weft northd`, `weft controller` and the database as separate processes.
@@ -103,6 +105,16 @@ impl Programs {
         } else {
             write_nodes(&fabric.nodes_yaml())?;
         }
+        // As the set-up of a cluster does, before a controller can connect.
+        for node in fabric.nodes().iter().filter(|_| setting == Setting::Beside) {
+            node.vsctl(&[
+                "set",
+                "open_vswitch",
+                ".",
+                "external_ids:weft-mode=policy-only",
+            ])
+            .await?;
+        }
         if let Setting::Apart(database, _) = setting {
             for role in create_files(database)? {
                 programs.start_one(role)?;
@@ -125,9 +137,15 @@ impl Programs {
             _ => format!("unix:{NB}"),
         };
         let mut command = match (self.setting, role) {
-            (Setting::Whole | Setting::WithHosts | Setting::Remote, _) => {
+            (Setting::Whole | Setting::WithHosts | Setting::Beside | Setting::Remote, _) => {
                 let mut command = weft(&["run", "--manifests", DIRECTORY, "--nodes", NODES]);
                 command.args(["--nb-listen", &listen, "--cilium-policies=enforce"]);
+                if self.setting == Setting::Beside {
+                    command.args([
+                        "--mode=policy-only",
+                        "--cluster-cidr=10.244.0.0/16,fd00:244::/56",
+                    ]);
+                }
                 if self.setting == Setting::WithHosts {
                     command.args(["--hosts", "--external-cidr", EXTERNAL]);
                 }

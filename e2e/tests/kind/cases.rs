@@ -1,5 +1,6 @@
 //! The cases, in the order in which a user meets these features.
 
+mod beside;
 mod bgp;
 mod chart;
 mod check;
@@ -10,6 +11,7 @@ mod distributions;
 mod domain_names;
 mod faults;
 mod features;
+mod flannel;
 mod flow_cache;
 mod guides;
 mod high_availability;
@@ -20,6 +22,7 @@ mod life;
 mod machines;
 mod maintenance;
 mod migration;
+mod old_network;
 mod outages;
 mod page;
 mod platforms;
@@ -28,6 +31,7 @@ mod pools;
 mod previews;
 mod privileges;
 mod repairs;
+mod requests;
 mod shop;
 mod southbound;
 mod speed;
@@ -109,7 +113,8 @@ pub(crate) const SUITES: &[(&str, &[Group])] = &[
     ),
     ("crowd", &[alone(Cluster::on_kind, CROWD)]),
     ("guides", &[alone(guides::start, GUIDES)]),
-    ("migration", &[alone(migration::start, MIGRATION)]),
+    ("migration", &[alone(old_network::start, MIGRATION)]),
+    ("policy-only", POLICY_ONLY),
     ("conformance", &[alone(Cluster::on_kind, CONFORMANCE)]),
     ("machines", MACHINES),
 ];
@@ -220,6 +225,31 @@ const MIGRATION: &[Case] = cases![
     migration::policies_select_old_pods_by_their_labels,
     migration::a_node_moves_back,
     migration::all_nodes_move_and_the_old_network_is_removed,
+];
+
+const POLICY_ONLY: &[Group] = &[
+    Group {
+        prefix: "flannel::",
+        ..alone(flannel::start, BESIDE)
+    },
+    Group {
+        prefix: "ptp::",
+        ..alone(old_network::start, BESIDE)
+    },
+];
+
+const BESIDE: &[Case] = cases![
+    beside::an_installation_restarts_no_pod_and_fails_no_request,
+    beside::only_weft_reports_addresses_and_it_changes_only_its_taint,
+    shop::pods_on_all_nodes_reach_each_other,
+    shop::names_resolve_and_services_answer,
+    beside::the_commands_show_a_covered_pod,
+    previews::a_preview_names_the_recorded_connection_that_a_policy_would_break,
+    policies::a_network_policy_selects_who_reaches_a_pod,
+    domain_names::a_pod_reaches_the_addresses_that_coredns_has_given_it,
+    conformance::kubernetes_own_tests_of_network_policies_pass,
+    beside::a_rebooted_node_starts_its_pods_with_their_policies,
+    beside::a_removal_restarts_no_pod_and_leaves_the_other_network,
 ];
 
 const CONFORMANCE: &[Case] = cases![

@@ -29,6 +29,8 @@ pub(crate) const STEPS: &[Step] = &[
     ("ovn", "make e2e-kernel WEFT_CASES=ovn WEFT_SEED=$EPOCHSECONDS"),
     ("faults", "make e2e-faults"),
     ("migration", "make e2e-migration"),
+    ("policy-only-flannel", "make e2e-policy-only CASES=flannel::"),
+    ("policy-only-ptp", "make e2e-policy-only CASES=ptp::"),
     ("upgrade", "make e2e-upgrade FROM=c228228"),
     ("upgrade-features", "make e2e-upgrade WEFT_SUITE=upgrade-features"),
     ("crowd", "make e2e WEFT_SUITE=crowd"),

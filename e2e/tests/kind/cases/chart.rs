@@ -10,6 +10,7 @@ pub(crate) fn the_chart_has_the_objects_of_the_manifests(cluster: &Cluster) -> R
     for (folder, option) in [
         ("base", "--set=openvswitch.install=true"),
         ("overlays/ovs-on-host", "--set=openvswitch.install=false"),
+        ("overlays/policy-only", "--set=mode=policy-only"),
         ("overlays/kind", &values_for_kind(cluster)),
     ] {
         let expected = cluster.kubectl(&format!("kustomize {}", cluster.manifests(folder)))?;
@@ -39,7 +40,7 @@ pub(crate) fn the_chart_and_make_render_agree_on_every_profile(cluster: &Cluster
     let names = profiles.filter_map(|profile| profile["name"].as_str());
     let mut cases = Vec::from_iter(names.map(|name| format!("profile={name}")));
     ensure!(!cases.is_empty(), "the table has no profiles");
-    cases.push(OVERRIDES.join(" "));
+    cases.extend([OVERRIDES.join(" "), "mode=policy-only".to_owned()]);
     // This test is in `deps` of cargo's folder, and `make e2e` has built xtask into that folder.
     let xtask = std::env::current_exe()?.with_file_name("../xtask");
     let into = folder().join("rendered");

@@ -70,6 +70,7 @@ pub(crate) fn the_file_of_all_manifests_matches_the_folder(cluster: &Cluster) ->
     for (folder, file) in [
         ("base", "weft.yaml"),
         ("encryption", "weft-encryption.yaml"),
+        ("policy-only", "weft-policy-only.yaml"),
         ("uninstall", "weft-uninstall.yaml"),
     ] {
         let made = cluster.kubectl(&format!("kustomize {}", cluster.manifests(folder)))?;
@@ -139,7 +140,7 @@ pub(crate) fn a_reinstallation_with_helm_attaches_running_pods_again(
 
 /// Prints leftovers of the host network, Open vSwitch and the CNI plugin. It matches whole words,
 /// because interfaces of running pods can have names such as weft0c1f….
-const LEFT: &str = "ip -o link | grep -wE 'weft0|br-int|br-phy|ovs-netdev'
+pub(super) const LEFT: &str = "ip -o link | grep -wE 'weft0|br-int|br-phy|ovs-netdev'
 (ip route; ip -6 route; ip rule) | grep -wE 'weft0|br-phy|metric 2003134068|lookup 17[78]|180:|goto'
 nft list tables | grep weft
 ls -d /opt/cni/bin/weft-* /etc/cni/net.d/* /etc/openvswitch/weft /run/weft/* 2>/dev/null

@@ -1,45 +1,22 @@
 //! The move from another network, by the commands of `docs/guide/migration.md`.
 //!
 //! A pod on every node requests a Service of three replicas, from before weft's installation until
-//! after the removal of kube-proxy. Clients write each result into a file of their node, because
-//! their pods are replaced on the way.
+//! after the removal of kube-proxy.
 //!
 //! Clients on the hosts' network join after the installation. kind has the userspace datapath,
 //! which moves each node's address to a bridge, and the kernel then ends the connections that it
 //! masquerades.
 
-mod old_network;
-
 use anyhow::{Context as _, Result, ensure};
 
-use super::shop::SERVE;
+use super::old_network;
+use super::requests::{self, no_request_has_failed, source_in, start_clients, status_shows};
 use crate::cluster::{Cluster, eventually};
 use crate::program::{program, run};
 
-pub(crate) use old_network::start;
-
 pub(crate) fn clients_reach_a_service_on_the_old_network(cluster: &Cluster) -> Result<()> {
-    cluster.apply(&SERVERS.replace("SERVE", SERVE))?;
-    cluster.wait("rollout status -n moving deployment/web")?;
-    let addresses = cluster.kubectl(ADDRESSES)?;
-    for node in cluster.nodes()? {
-        // kube-proxy needs a moment for a new Service.
-        for address in addresses.split_whitespace() {
-            let connect = format!("timeout 5 bash -c ': </dev/tcp/{address}/80'");
-            eventually(|| cluster.on_node(&node, &connect).map(drop))?;
-        }
-    }
-    start_clients(cluster, "pod")?;
-    no_request_has_failed_of(cluster, &["pod"])
-}
-
-/// Starts a client of the kind `pod` or `host` on every node.
-fn start_clients(cluster: &Cluster, kind: &str) -> Result<()> {
-    let clients = CLIENTS.replace("NAME", kind);
-    let clients = clients.replace("ON_HOST", &(kind == "host").to_string());
-    let addresses = cluster.kubectl(ADDRESSES)?;
-    ensure!(addresses.contains(':'), "no IPv6 address in {addresses}");
-    cluster.apply(&clients.replace("TARGETS", addresses.trim()))
+    start_clients(cluster, "pod", &requests::start_servers(cluster)?)?;
+    requests::no_request_has_failed_of(cluster, &["pod"])
 }
 
 pub(crate) fn weft_is_installed_beside_the_old_network(cluster: &Cluster) -> Result<()> {
@@ -53,7 +30,7 @@ pub(crate) fn weft_is_installed_beside_the_old_network(cluster: &Cluster) -> Res
     shell(cluster, &install, "")?;
     shell(cluster, script("wait nodes --all")?, "")?;
     status_shows(cluster, "nodes on weft: 0 of 3")?;
-    start_clients(cluster, "host")?;
+    start_clients(cluster, "host", &requests::service(cluster)?)?;
     // A new pod still starts on the old network.
     cluster.kubectl("delete pods -n moving -l app=pod")?;
     for node in cluster.nodes()? {
@@ -199,54 +176,6 @@ impl Client {
     }
 }
 
-/// Waits for more answers to every client. Then checks that all requests so far were answered, and
-/// that the servers saw the own address of each pod.
-fn no_request_has_failed(cluster: &Cluster) -> Result<()> {
-    no_request_has_failed_of(cluster, &["pod", "host"])
-}
-
-fn no_request_has_failed_of(cluster: &Cluster, kinds: &[&str]) -> Result<()> {
-    for node in cluster.nodes()? {
-        for &kind in kinds {
-            let read = || cluster.on_node(&node, &format!("cat /var/log/requests/{kind} || true"));
-            let before = read()?.lines().count();
-            eventually(|| {
-                let count = read()?.lines().count();
-                ensure!(count >= before + 4, "{node}: the {kind} client is silent");
-                Ok(())
-            })?;
-            for line in read()?.lines() {
-                let (client, answer) = line.split_once(" got ").unwrap_or_default();
-                let source = source_in(answer);
-                let is_own = kind == "host" || client.split([' ', ',']).any(|it| it == source);
-                ensure!(
-                    answer.starts_with("web-") && is_own,
-                    "{node}, {kind}: {line}"
-                );
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Returns the client's address in an answer of [`SERVE`].
-fn source_in(answer: &str) -> &str {
-    let address = answer.split_whitespace().last().unwrap_or_default();
-    let address = address.trim_matches(['[', ']']);
-    address.trim_start_matches("::ffff:")
-}
-
-fn status_shows(cluster: &Cluster, text: &str) -> Result<()> {
-    eventually(|| {
-        // The exit status of a warning is not 0, and the error has the output.
-        let status = cluster.kubectl_weft("status");
-        let status = status.unwrap_or_else(|error| error.to_string());
-        let status = Vec::from_iter(status.split_whitespace()).join(" ");
-        ensure!(status.contains(text), "{text:?} is not in {status}");
-        Ok(())
-    })
-}
-
 /// Returns the manual's first script with this text.
 fn script(text: &str) -> Result<&'static str> {
     let mut scripts =
@@ -261,78 +190,8 @@ fn shell(cluster: &Cluster, script: &str, node: &str) -> Result<()> {
     run(shell.args(["-ec", script]).env("NODE", node)).map(drop)
 }
 
-const ADDRESSES: &str = "get service -n moving web -o jsonpath={.spec.clusterIPs[*]}";
 /// Text of the script that moves a node.
 const MOVE: &str = "weft.dev/network=weft";
-/// Three replicas that end as production servers do: they still serve while their endpoint is
-/// removed.
-const SERVERS: &str = "
-apiVersion: v1
-kind: Namespace
-metadata: {name: moving}
----
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: web, namespace: moving}
-spec:
-  replicas: 3
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec:
-      terminationGracePeriodSeconds: 11
-      tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
-      topologySpreadConstraints:
-        - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: web}}}
-      containers:
-        - name: web
-          image: weft-probe:local
-          command: [sh, -c, 'SERVE']
-          readinessProbe: {httpGet: {port: 8080, path: /cgi-bin/name}, periodSeconds: 2, timeoutSeconds: 10}
-          lifecycle: {preStop: {exec: {command: [sleep, '10']}}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: web, namespace: moving}
-spec: {minAvailable: 2, selector: {matchLabels: {app: web}}}
----
-apiVersion: v1
-kind: Service
-metadata: {name: web, namespace: moving}
-spec: {ipFamilyPolicy: RequireDualStack, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
-";
-/// Each line of a client's file is `TIME OWN,ADDRESSES TARGET got ANSWER`.
-const CLIENTS: &str = r#"
-apiVersion: apps/v1
-kind: DaemonSet
-metadata: {name: NAME, namespace: moving}
-spec:
-  selector: {matchLabels: {app: NAME}}
-  template:
-    metadata: {labels: {app: NAME}}
-    spec:
-      hostNetwork: ON_HOST
-      terminationGracePeriodSeconds: 1
-      tolerations: [{operator: Exists}]
-      volumes: [{name: results, hostPath: {path: /var/log/requests, type: DirectoryOrCreate}}]
-      containers:
-        - name: client
-          image: weft-probe:local
-          env: [{name: OWN, valueFrom: {fieldRef: {fieldPath: status.podIPs}}}]
-          volumeMounts: [{name: results, mountPath: /results}]
-          command: [sh, -fc]
-          args:
-            - |
-              mkdir -p /www/cgi-bin
-              printf '#!/bin/sh\necho; echo `hostname` $REMOTE_ADDR\n' >/www/cgi-bin/name
-              chmod 755 /www/cgi-bin/name
-              ON_HOST || httpd -p 8080 -h /www
-              while usleep 500000; do
-                for target in TARGETS; do
-                  echo `date +%T` $OWN $target got `printf 'GET /cgi-bin/name HTTP/1.0\r\n\r\n' | nc -w 30 $target 80 2>&1 | tail -n 1` >>/results/NAME
-                done
-              done
-"#;
 /// The guarded pod exchanges packets only with its friend, and requests the Service.
 const POLICY: &str = "
 apiVersion: networking.k8s.io/v1

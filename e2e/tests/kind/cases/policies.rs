@@ -59,7 +59,7 @@ pub(crate) fn a_network_policy_selects_who_reaches_a_pod(cluster: &Cluster) -> R
     await_only(cluster, shop, |_| true)
 }
 
-const POLICY: &str = "
+pub(super) const POLICY: &str = "
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: web, namespace: shop}

@@ -18,10 +18,24 @@ pub(crate) const CIDRS: &str = "10.244.0.0/16,fd00:10:244::/56";
 
 /// Creates the cluster.
 pub(crate) fn start() -> Result<Cluster> {
+    let cluster = with_kube_proxy()?;
+    tell("starting the old network");
+    install(&cluster)?;
+    cluster.wait("rollout status -n kube-system daemonset/kube-proxy")?;
+    cluster.wait("wait --for=condition=Ready nodes --all")?;
+    Ok(cluster)
+}
+
+/// Creates a cluster with kube-proxy, and without a pod network.
+pub(super) fn with_kube_proxy() -> Result<Cluster> {
     let cluster = Cluster::bare_kind(&kind::configuration("nftables"))?;
     provide_kube_proxy(&cluster)?;
-    tell("starting the old network");
-    let nodes = nodes(&cluster)?;
+    Ok(cluster)
+}
+
+/// Installs the network on every node. After a boot, it must be repeated.
+pub(super) fn install(cluster: &Cluster) -> Result<()> {
+    let nodes = nodes(cluster)?;
     for node in &nodes {
         let ranges = node.blocks.clone().map(|block| json!([{"subnet": block}]));
         let routes = json!([{"dst": "0.0.0.0/0"}, {"dst": "::/0"}]);
@@ -38,9 +52,7 @@ pub(crate) fn start() -> Result<Cluster> {
         cluster.on_node(&node.name, &script)?;
         nft(&node.name, MASQUERADE)?;
     }
-    cluster.wait("rollout status -n kube-system daemonset/kube-proxy")?;
-    cluster.wait("wait --for=condition=Ready nodes --all")?;
-    Ok(cluster)
+    Ok(())
 }
 
 /// Removes its file, its routes and its masquerade rule from every node.
@@ -97,22 +109,32 @@ fn provide_kube_proxy(cluster: &Cluster) -> Result<()> {
     if images.contains("/kube-proxy") {
         return Ok(());
     }
-    let path = env::var_os("PATH").unwrap_or_default();
-    let mut programs = env::split_paths(&path).map(|folder| folder.join("kube-proxy"));
-    let found = programs.find(|program| program.exists());
-    let found = found.with_context(|| format!("no node has {image}: put kube-proxy into PATH"))?;
-    let context = folder().join("kube-proxy");
-    fs::create_dir_all(&context)?;
-    fs::copy(found, context.join("kube-proxy"))?;
-    let mut build = program("docker");
-    build.args(["build", "--quiet", "--file", "-", "--tag", &image]);
-    let file = "FROM weft-openvswitch:local\nCOPY kube-proxy /usr/local/bin/";
-    run_with(build.arg(context), file)?;
-    let load = ["load", "docker-image", "--name", cluster.name(), &image];
-    run(program("kind").args(load))?;
+    provide(cluster, &image, &["kube-proxy"])?;
     // The kubelets have backed off from pulling it.
     let restart = "delete pods -n kube-system -l k8s-app=kube-proxy";
     cluster.kubectl(restart).map(drop)
+}
+
+/// Gives all nodes an image with these programs of `PATH`, in `/usr/local/bin`.
+pub(super) fn provide(cluster: &Cluster, image: &str, programs: &[&str]) -> Result<()> {
+    let (path, context) = (
+        env::var_os("PATH").unwrap_or_default(),
+        folder().join(programs[0]),
+    );
+    fs::create_dir_all(&context)?;
+    for name in programs {
+        let found = env::split_paths(&path)
+            .map(|it| it.join(name))
+            .find(|it| it.exists());
+        let found = found.with_context(|| format!("no node has {image}: put {name} into PATH"))?;
+        fs::copy(found, context.join(name))?;
+    }
+    let mut build = program("docker");
+    build.args(["build", "--quiet", "--file", "-", "--tag", image]);
+    let file = "FROM weft-openvswitch:local\nCOPY . /usr/local/bin/";
+    run_with(build.arg(context), file)?;
+    let load = ["load", "docker-image", "--name", cluster.name(), image];
+    run(program("kind").args(load)).map(drop)
 }
 
 /// The network's configuration. Its name comes before `10-weft.conflist`.
