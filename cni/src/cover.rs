@@ -61,24 +61,29 @@ pub(crate) async fn cover(attach: &Attach, pod: &Pod) -> Result<(), Error> {
     if is_covered(&mut ovsdb, &links, &pair, &pod.veth).await? {
         return Ok(());
     }
-    let outcome = try_cover(&links, attach, &pair, pod).await;
+    let outcome = try_cover(ovsdb, &links, attach, &pair, pod).await;
     // A new pod stays cut off until the caller has removed its veth.
     if outcome.is_err()
         && pod.is_running
-        && let Err(error) = release(&attach.ovsdb, &attach.sandbox, &attach.interface).await
+        && let Err(error) = release_where(&attach.ovsdb, |name, _| name == pair.free).await
     {
         tracing::warn!(error = %error.with_causes(), "not released after a failed attempt");
     }
     outcome
 }
 
-async fn try_cover(links: &Links, attach: &Attach, pair: &Pair, pod: &Pod) -> Result<(), Error> {
+async fn try_cover(
+    mut ovsdb: LocalOvsdb,
+    links: &Links,
+    attach: &Attach,
+    pair: &Pair,
+    pod: &Pod,
+) -> Result<(), Error> {
     let free = pair.create(links, pod).await?;
     let mut filters = Filters::load(&pod.veth, &free)?;
     if !pod.is_running {
         filters.hold(links).await?;
     }
-    let mut ovsdb = LocalOvsdb::new(&attach.ovsdb, attach.patience);
     let is_userspace = ovsdb.bridge().await?.datapath_type == "netdev";
     if is_userspace {
         ignore_copies(&pair.port)?;
@@ -144,19 +149,13 @@ async fn is_covered(
     Ok(!ports.is_empty())
 }
 
-/// Returns a pod to the other network, and removes its port. Succeeds if it is not covered.
-async fn release(ovsdb: &Path, sandbox: &str, interface: &str) -> Result<(), Error> {
-    let free = Pair::of(sandbox, interface).free;
-    release_where(ovsdb, |name, _| name == free).await
-}
-
-/// Like [`release`], for all pods of the node.
+/// Returns all pods of the node to the other network, and removes their ports.
 pub(crate) async fn release_all(ovsdb: &Path) -> Result<(), Error> {
     release_where(ovsdb, |_, _| true).await
 }
 
-/// Removes the ports of pods that have ended without weft's plugin. CRI-O ends a pod by the
-/// configuration that has started it.
+/// Removes the ports of all pods that have ended, also without weft's plugin. CRI-O ends a pod by
+/// the configuration that has started it.
 pub(crate) async fn collect(ovsdb: &Path) -> Result<(), Error> {
     release_where(ovsdb, |_, veth| veth.is_none()).await
 }
