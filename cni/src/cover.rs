@@ -106,12 +106,14 @@ async fn try_cover(
     let zone = ovsdb.wait_for_row::<Interface, _>(row, Awaited::Answer, look, seen);
     let zone = zone.await?;
 
+    let mut own = Vec::new();
     if pod.is_running {
+        own.extend(links.addresses().await?.iter().map(|it| it.1.addr()));
+        // No `await` follows, so the work for other pods does not prolong the hold.
         filters.hold(links).await?;
     }
     filters.attach()?;
     if pod.is_running && !is_userspace {
-        let own = Vec::from_iter(links.addresses().await?.iter().map(|it| it.1.addr()));
         note_lost(connections::to_switch(&pod.report.addresses, zone, &own));
     }
     filters.resume()

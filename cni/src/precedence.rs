@@ -10,6 +10,7 @@
 
 use std::{
     fs,
+    io::Read as _,
     path::{Path, PathBuf},
 };
 
@@ -52,14 +53,21 @@ fn is_network(path: &Path) -> bool {
 
 /// Returns whether a network configuration contains weft's plugin, or names weft's configuration.
 fn passes_pods_to(own: &Path, path: &Path) -> bool {
-    // Reading a pipe or a device could block.
-    let is_readable = |file: fs::Metadata| file.is_file() && file.len() <= LENGTH_MAX;
-    if !fs::metadata(path).is_ok_and(is_readable) {
-        return false;
-    }
-    let network = fs::read(path).ok();
+    let network = text_of(path).ok();
     let network = network.and_then(|text| serde_json::from_slice::<Value>(&text).ok());
     network.is_some_and(|network| names(&network, own))
+}
+
+/// Reads a file of at most the length that runtimes accept.
+pub(crate) fn text_of(file: &Path) -> Result<Vec<u8>, String> {
+    // Reading a pipe or a device could block.
+    let metadata = fs::metadata(file).map_err(|error| error.to_string())?;
+    if !metadata.is_file() || metadata.len() > LENGTH_MAX {
+        return Err("is no regular file of at most 2 MiB".to_owned());
+    }
+    let mut text = Vec::new();
+    let read = fs::File::open(file).and_then(|it| it.take(LENGTH_MAX).read_to_end(&mut text));
+    read.map(|_| text).map_err(|error| error.to_string())
 }
 
 fn names(value: &Value, own: &Path) -> bool {
@@ -77,7 +85,7 @@ pub(crate) const PLUGIN: &str = "weft-cni";
 /// Endings of the files that container runtimes read.
 const ENDINGS: [&[u8]; 3] = [b".conf", b".conflist", b".json"];
 /// containerd refuses longer files.
-pub(crate) const LENGTH_MAX: u64 = 2 << 20;
+const LENGTH_MAX: u64 = 2 << 20;
 
 #[cfg(test)]
 mod tests {

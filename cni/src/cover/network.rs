@@ -5,14 +5,12 @@
 //!
 //! Must not: change or copy that file.
 
-use std::fs;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
 use crate::Error;
-use crate::precedence::{LENGTH_MAX, PLUGIN, other_networks};
+use crate::precedence::{PLUGIN, other_networks, text_of};
 
 /// The first network after weft's.
 #[derive(Debug)]
@@ -85,18 +83,6 @@ impl Network {
         });
         format!("{network:#}\n")
     }
-}
-
-/// Reads a file of at most the length that runtimes accept.
-pub(super) fn text_of(file: &Path) -> Result<Vec<u8>, String> {
-    // Reading a pipe or a device could block.
-    let metadata = fs::metadata(file).map_err(|error| error.to_string())?;
-    if !metadata.is_file() || metadata.len() > LENGTH_MAX {
-        return Err("is no regular file of at most 2 MiB".to_owned());
-    }
-    let mut text = Vec::new();
-    let read = fs::File::open(file).and_then(|it| it.take(LENGTH_MAX).read_to_end(&mut text));
-    read.map(|_| text).map_err(|error| error.to_string())
 }
 
 /// The values that runtimes can pass to plugins. A later file of the network may need any of them.

@@ -13,11 +13,11 @@ use serde::Deserialize;
 use serde_json::Value;
 use weft_schema::keys;
 
-use super::network::text_of;
 use super::result::Outcome;
 use super::{Pod, cover};
 use crate::link::open_links;
 use crate::machine::within;
+use crate::precedence::text_of;
 use crate::{Attach, Error};
 
 /// Where the running pods of a node are found.
@@ -67,23 +67,21 @@ impl Running<'_> {
         files.sort_by_key(|(time, _)| *time);
         let (links, mut pods) = (open_links()?, BTreeMap::new());
         for (time, file) in files {
-            let outcome = Outcome::read(&file.result).unwrap_or_default();
-            let report = outcome.report(&file.if_name, time);
-            if let (Some(attach), Ok(report), Ok(veth)) =
-                (self.attach(&file), report, outcome.veth(&links).await)
-            {
-                let is_running = true;
-                pods.insert(
-                    veth.index,
-                    (
-                        attach,
-                        Pod {
-                            veth,
-                            report,
-                            is_running,
-                        },
-                    ),
-                );
+            let Some(attach) = self.attach(&file) else {
+                continue;
+            };
+            let found = async {
+                let outcome = Outcome::read(&file.result)?;
+                Ok::<_, Error>(Pod {
+                    report: outcome.report(&file.if_name, time)?,
+                    veth: outcome.veth(&links).await?,
+                    is_running: true,
+                })
+            };
+            match found.await {
+                Ok(pod) => drop(pods.insert(pod.veth.index, (attach, pod))),
+                // No warning, because the pod may have ended.
+                Err(error) => tracing::info!(port = attach.iface_id, %error, "sandbox skipped"),
             }
         }
         Ok(pods.into_values().collect())
