@@ -672,6 +672,11 @@ data:
     if [ "$MODE" = policy-only ]; then
         start
         trap 'wait; ip link delete ovs-netdev 2>/dev/null || true' EXIT
+        # The datapath guesses the TCP windows of the connections that it finds open, and can then drop all their packets. It exists once br-int does.
+        until ovs-appctl -t /run/openvswitch/ovs-vswitchd.ctl dpctl/ct-disable-tcp-seq-chk >/dev/null 2>&1; do
+            kill -0 $daemon
+            sleep 0.5
+        done
         wait $daemon
         exit
     fi
