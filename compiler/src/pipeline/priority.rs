@@ -216,6 +216,7 @@ priorities! {
         SELECT_CHILD          5 "selects a port of a forwarding group";
     }
     "ls_in_l2_lkup" {
+        REFUSAL_TO_NETWORK  195 "returns the refusal of a covered port to its network";
         TAGGED_MULTICAST     85 "floods multicast in a VLAN, without a copy for routers";
         COPY_TO_LEARNERS     80 "copies ARP and ND to the nodes that learn neighbours";
         MULTICAST            70 "floods multicast frames";

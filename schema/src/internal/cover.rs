@@ -46,6 +46,9 @@ pub const OF_NETWORK: u16 = 1;
 /// VLAN of the frames that the node's host itself has sent.
 pub const OF_HOST: u16 = 2;
 
+/// The sender's identity for those frames. The record tells them from masqueraded ones by it.
+pub const HOST_IDENTITY: u32 = 1;
+
 /// The end of a message about a feature that this mode lacks.
 pub const NEEDS_FULL_MODE: &str = "needs mode: full, in which weft is the pod network";
 

@@ -15,7 +15,7 @@
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 use uuid::Uuid;
 use weft_expr::{Action, Pipeline, inport};
-use weft_schema::internal::cover::{OF_HOST, OF_NETWORK};
+use weft_schema::internal::cover::{HOST_IDENTITY, OF_HOST, OF_NETWORK};
 
 use super::draft::{Draft, VLAN_MASK, VLAN_PRESENT, keys_of, physical_flow, start};
 use crate::cells::cell::{self, Reader};
@@ -65,10 +65,18 @@ pub(super) fn compile_port(
     let flooded = physical_flow(table::CLASSIFY, priority::FLOODED, tagged, Vec::new());
     draft.physical(&here, flooded);
 
+    leave(draft, (port, &here), Stage::LsInArpRsp);
+}
+
+/// Adds the flow that passes a port's packets from a stage to the other network.
+pub(crate) fn leave(draft: &mut Draft, (port, here): (&SwitchPort, &Scope), stage: Stage) {
     let leave = vec![Action::outport(OTHER_NETWORK), Action::Output];
-    let mut add = draft.flows(Datapath::switch(port.switch), &here);
-    let sent = inport(port.name.clone());
-    add(Stage::LsInArpRsp, priority::TO_OTHER_NETWORK, sent, leave);
+    let mut add = draft.flows(Datapath::switch(port.switch), here);
+    let priority = match stage {
+        Stage::LsInL2Lkup => priority::REFUSAL_TO_NETWORK,
+        _ => priority::TO_OTHER_NETWORK,
+    };
+    add(stage, priority, inport(port.name.clone()), leave);
 }
 
 /// Adds the flows that all covered ports share.
@@ -86,9 +94,12 @@ pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft) {
         let redirect = redirect.exact(field, kind);
         add(table::ARRIVAL, priority::REDIRECT, redirect, Vec::new());
     }
-    for (vlan, origin) in [(OF_NETWORK, None), (OF_HOST, Some(register::OF_HOST))] {
+    for vlan in [OF_NETWORK, OF_HOST] {
         let mut actions = vec![OfAction::PopVlan, forget_ingress_port()];
-        actions.extend(origin.map(|bit| set_flag(Field::Reg(register::ORIGIN), bit)));
+        if vlan == OF_HOST {
+            actions.push(set_flag(Field::Reg(register::ORIGIN), register::OF_HOST));
+            actions.push(OfAction::set(Field::Reg(register::SENDER), HOST_IDENTITY));
+        }
         actions.extend(start(DatapathKind::Switch, Pipeline::Egress));
         for kind in [IP4, IP6, ARP] {
             let tagged = of_type(kind).masked(Field::VlanTci, VLAN_PRESENT | vlan, VLAN_MASK);

@@ -40,6 +40,7 @@ use crate::network::model::{Place, SwitchPort};
 use crate::network::node::NodeName;
 use crate::network::topology::localport::places;
 use crate::network::topology::residence::node_of;
+use crate::network::unit::covered;
 use crate::network::unit::draft::{Draft, from_port, keys_of, physical_flow, port_key};
 use crate::network::unit::fragments::Reassembly;
 use crate::output::expression::{destined_to, sent_from};
@@ -95,6 +96,11 @@ fn compile_at(
         for address in &hosts {
             peer::classify_own_host(add, port, *address);
         }
+    }
+    let mut verdicts = terms.iter().flat_map(|(_, term)| term.verdict.iter());
+    if port.is_covered && verdicts.any(|it| matches!(it, Action::Replace { .. })) {
+        // The refusal of a received packet begins in this stage.
+        covered::leave(draft, (port, &here), Stage::LsInL2Lkup);
     }
     enter(draft, port, &here, &hosts, &terms);
     let switch = Datapath::switch(port.switch);
