@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use weft_compiler::internal::{self as compiler, Pattern, Point};
-use weft_schema::internal::MESH_PROBES;
+use weft_schema::internal::{MESH_PROBES, cover::HOST_IDENTITY};
 use weft_schema::service::{HAIRPIN, MASQUERADE};
 
 use super::lines::{Key, Side};
@@ -32,14 +32,23 @@ pub(super) struct Naming<'a> {
 
 impl<'a> Naming<'a> {
     /// Returns the line, and its sender and receiver. `None` if the receiver's own port counts the
-    /// same connections.
+    /// same connections, or if they are none.
     pub(super) fn key(&mut self, pattern: &Pattern) -> Option<(Key, [Side; 2])> {
+        let is_denied = matches!(
+            pattern.point,
+            Point::DeniedAtSender | Point::DeniedAtReceiver
+        );
+        // No program listens there. The userspace datapath reports later fragments with that port.
+        if pattern.port == Some(0) && !is_denied {
+            return None;
+        }
         let is_at_sender = matches!(pattern.point, Point::Balanced | Point::DeniedAtSender);
         let own = self.local.filter(|it| it.group.kind != EndKind::Node);
         let is_hairpin = pattern.source.is_some_and(|it| is(it, HAIRPIN));
         let mut from = self.side(pattern.source, own.filter(|_| is_at_sender || is_hairpin));
         // An entry may outlive its sender, and another pod may have the address by now.
-        let identity = pattern.identity.filter(|it| *it != 0);
+        let is_beside = self.realms.is_beside(self.directory);
+        let identity = pattern.identity.filter(|it| *it != 0 && !is_beside);
         let is_replaced = (from.peer.as_ref().and_then(|it| it.identity).zip(identity))
             .is_some_and(|(holder, sender)| holder != sender);
         if is_replaced || identity.is_some() && from.peer.is_none() {
@@ -48,9 +57,7 @@ impl<'a> Naming<'a> {
         let to = self.side(pattern.destination, own.filter(|_| !is_at_sender));
         if self.local.is_none()
             && matches!(pattern.point, Point::Delivered | Point::Ongoing)
-            && (to.peer.as_ref()).is_some_and(|it| {
-                it.group.kind != EndKind::Node || !self.realms.is_beside(self.directory)
-            })
+            && (to.peer.as_ref()).is_some_and(|it| it.group.kind != EndKind::Node || !is_beside)
         {
             return None;
         }
@@ -59,6 +66,14 @@ impl<'a> Naming<'a> {
         // with the same labels. 0 means none. That is an outside client, unless pods also send
         // without a tunnel, and so without their identity.
         let sender = match (&from.peer, from.address, pattern.identity) {
+            _ if is_beside && pattern.identity == Some(HOST_IDENTITY.into()) => {
+                Arc::new(End::own_node())
+            }
+            // The host has only lent its address to this client.
+            (Some(peer), ..) if is_beside && group_of(peer, &to).is_own_node() => {
+                from.peer = None;
+                all(EndKind::Outside)
+            }
             (Some(_), ..) | (_, Some(_), _) => sender_of(&from, &to),
             (.., Some(0)) if !self.realms.has_direct_path(self.directory) => all(EndKind::Outside),
             (.., identity) => identity
@@ -74,9 +89,9 @@ impl<'a> Naming<'a> {
             to: receiver,
             protocol: pattern.protocol.map(transport),
             port: pattern.port,
-            verdict: match pattern.point {
-                Point::Delivered | Point::Balanced | Point::Ongoing => Verdict::Allowed,
-                Point::DeniedAtSender | Point::DeniedAtReceiver => Verdict::Denied,
+            verdict: match is_denied {
+                true => Verdict::Denied,
+                false => Verdict::Allowed,
             },
         };
         Some((key, [from, to]))
