@@ -294,6 +294,10 @@ impl Observer {
         }
         if let Query::Status | Query::Exam(Exam::Doctor(..)) = query {
             snapshot.network.uncovered = self.directory.uncovered();
+        } else if let Query::Fabric(..) | Query::Pods(..) | Query::Pod(_) | Query::Changes(..) =
+            query
+        {
+            snapshot.network.uncovered = self.directory.is_beside().then(BTreeSet::new);
         }
         match (query, compiler) {
             (Query::Status, _) => {

@@ -16,10 +16,10 @@ pub(super) fn uncovered(snapshot: &Facts) -> Option<Finding> {
         "{} {verb} not covered, so no policy applies there.",
         count(pods.len(), "pod")
     );
-    let remedy = "Wait for the set-up of the node, or restart the pod.";
-    Some(Finding::problem(summary).with(pods.iter().map(String::as_str).chain([remedy])))
+    Some(Finding::problem(summary).with(pods.iter().map(String::as_str).chain([REMEDY])))
 }
 
+pub(super) const REMEDY: &str = "Wait for the set-up of the node, or restart the pod.";
 /// The limit of a verdict beside another pod network.
 pub(super) const OTHER_NETWORK: &str =
     "The other pod network: not known, because weft only enforces policy.";

@@ -7,7 +7,7 @@
 
 use serde_json::json;
 
-use super::{Answer, warnings};
+use super::{Answer, covered, warnings};
 use crate::document::{Block, Finding};
 use crate::facts::Facts;
 use crate::legacy::snapshot as for_scripts;
@@ -17,6 +17,7 @@ use crate::words::{duration, list};
 pub(super) fn answer(pod: &Pod, snapshot: &Facts, now_ms: u64) -> Answer {
     let (name, on) = (&pod.name, pod.node.as_deref().unwrap_or("any node"));
     let node = snapshot.nodes.get(on);
+    let is_beside = snapshot.network.is_beside();
     let verdict = match node.filter(|node| node.is_in_doubt()) {
         _ if snapshot.is_offline => Finding::unknown(format!(
             "{name} may be attached on {on}; no controller was asked."
@@ -29,6 +30,13 @@ pub(super) fn answer(pod: &Pod, snapshot: &Facts, now_ms: u64) -> Answer {
         }
         None if pod.ofport.is_none() && !pod.refused_claims.is_empty() => {
             Finding::problem(format!("{name} is not attached.")).with(&pod.refused_claims)
+        }
+        None if pod.ofport.is_none() && is_beside => {
+            let summary = format!("{name} is not covered, so no policy applies there.");
+            Finding::problem(summary).with([covered::REMEDY])
+        }
+        None if is_beside => {
+            Finding::fine(format!("{name} is covered on {on}.")).with([covered::OTHER_NETWORK])
         }
         None if pod.ofport.is_none() => {
             Finding::problem(format!("{name} is not attached.")).with([format!(

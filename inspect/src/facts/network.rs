@@ -62,9 +62,16 @@ pub(crate) struct NetworkFacts {
     /// The policies that weft does not enforce: `NetworkPolicy shop/db`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) staged: BTreeSet<String>,
-    /// Beside another pod network: the pods that are not covered.
+    /// Beside another pod network: the pods that are not covered, if the query is about all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) uncovered: Option<BTreeSet<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) connections: Option<Connections>,
+}
+
+impl NetworkFacts {
+    /// Returns whether another network carries the packets of pods.
+    pub(crate) fn is_beside(&self) -> bool {
+        self.uncovered.is_some()
+    }
 }

@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 
 use super::parts::{
-    definitions, fields, findings, heading_row, headline, link, mark, path_form, table, text,
-    title, url,
+    definitions, fields, findings, heading_row, headline, link, mark, path_form, pod_states, table,
+    text, title, url,
 };
 use super::{Content, Controllers, Request};
 use crate::answer::last_heard;
@@ -125,6 +125,7 @@ async fn pod_list(request: &Request<'_, impl Controllers>, namespace: &str, node
     if let Some(failure) = &snapshot.failure {
         return Ok(no_namespace(failure));
     }
+    let [with_port, without_port] = pod_states(&snapshot);
     Ok(html! {
         table.list {
             (heading_row(&["pod", "state", "node", "addresses"]))
@@ -134,8 +135,8 @@ async fn pod_list(request: &Request<'_, impl Controllers>, namespace: &str, node
                     td { (link("/pod", &pod.name)) }
                     td {
                         @if snapshot.nodes.get(node).is_some_and(|it| it.is_in_doubt()) { (mark(Level::Unknown)) "node in doubt" }
-                        @else if pod.ofport.is_none() { (mark(Level::Problem)) "not attached" }
-                        @else { "connected" }
+                        @else if pod.ofport.is_none() { (mark(Level::Problem)) (without_port) }
+                        @else { (with_port) }
                     }
                     td { (link("/node", node)) }
                     td { (list(&pod.addresses)) }
@@ -187,14 +188,10 @@ pub(super) async fn node(request: &Request<'_, impl Controllers>, name: &str) ->
             let packets = counters.dropped.get(reason).filter(|it| **it > 0)?;
             Some(format!("{}: {packets}", word.replace('_', " ")))
         });
-        figures.push((
-            "tunnels",
-            format!(
-                "{} out, {} in",
-                size(tunnel.sent_bytes),
-                size(tunnel.received_bytes)
-            ),
-        ));
+        if !snapshot.network.is_beside() {
+            let (sent, received) = (size(tunnel.sent_bytes), size(tunnel.received_bytes));
+            figures.push(("tunnels", format!("{sent} out, {received} in")));
+        }
         figures.push(("dropped packets", list(dropped)));
     }
     let listed = pod_list(request, "", name).await?;

@@ -8,7 +8,7 @@
 
 use maud::{Markup, html};
 
-use super::parts::{findings, heading_row, link, mark, table, text, title, url};
+use super::parts::{findings, heading_row, link, mark, pod_states, table, text, title, url};
 use super::{Content, Controllers, Request, arcs};
 use crate::Query;
 use crate::bgp::BgpSession;
@@ -161,6 +161,7 @@ fn grid(fabric: &Grid, snapshot: &Facts) -> Markup {
                 .filter_map(|it| it.strip_prefix(switch)?.strip_prefix('/')),
         )
     };
+    let [with_port, without_port] = pod_states(snapshot);
     let arcs = arcs::row(&fabric.columns, &snapshot.exam.traffic);
     html! {
         table.fabric {
@@ -182,7 +183,8 @@ fn grid(fabric: &Grid, snapshot: &Facts) -> Markup {
                 @let routers = list(rows.iter().take(1).flat_map(|row| &row.routers));
                 tbody {
                     tr.router { th scope="rowgroup" colspan=(fabric.columns.len() + 1) {
-                        @if routers.is_empty() { "no router" } @else { "router " b { (text(&routers)) } }
+                        @if snapshot.network.is_beside() { "the other pod network" }
+                        @else if routers.is_empty() { "no router" } @else { "router " b { (text(&routers)) } }
                     } }
                     @for row in rows {
                         @let empty = empty(&row.switch);
@@ -203,8 +205,8 @@ fn grid(fabric: &Grid, snapshot: &Facts) -> Markup {
         }
         p.legend {
             @if arcs.is_some() { small.arc { "traffic" } small.arc.idle { "idle for 30 s" } }
-            span.pod { "connected" }
-            span.pod.off { "not attached, or its node is in doubt" }
+            span.pod { (with_port) }
+            span.pod.off { (without_port) ", or its node is in doubt" }
         }
     }
 }

@@ -7,6 +7,7 @@ use weft_untrusted::printable;
 
 use crate::Answer;
 use crate::document::{Block, Finding, Level};
+use crate::facts::Facts;
 
 /// Text of an object or a user, without control characters.
 pub(super) fn text(text: &str) -> String {
@@ -122,3 +123,11 @@ pub(super) fn path_form(from: &str, to: &str, probe: &str) -> Markup {
 }
 
 const ROWS: usize = 50;
+
+/// Returns the words for a pod with a port on its node's switch, and for one without.
+pub(super) fn pod_states(snapshot: &Facts) -> [&'static str; 2] {
+    match snapshot.network.is_beside() {
+        true => ["covered", "not covered"],
+        false => ["connected", "not attached"],
+    }
+}

@@ -28,14 +28,13 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
 }
 
 async fn of_namespaces(request: &Request<'_, impl Controllers>) -> Content {
-    let fabric = request
-        .ask(Query::Fabric(Vec::new(), Vec::new()))
-        .await?
-        .grid;
+    let snapshot = request.ask(Query::Fabric(Vec::new(), Vec::new())).await?;
+    let (fabric, is_beside) = (snapshot.grid, snapshot.network.is_beside());
     let relation = |from: &Row, to: &Row| {
         html! {
-            @if from.switch != to.switch && from.routers.is_disjoint(&to.routers) { small { "no common router" } }
+            @if !is_beside && from.switch != to.switch && from.routers.is_disjoint(&to.routers) { small { "no common router" } }
             @else if from.has_policies || to.has_policies { (mark(Level::Unknown)) "policies decide" }
+            @else if is_beside { (mark(Level::Unknown)) "the other network decides" }
             @else { (mark(Level::Fine)) "open" }
         }
     };
