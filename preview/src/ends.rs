@@ -36,6 +36,8 @@ pub(crate) struct Ends {
     pub(crate) worlds: [World; 2],
     /// The ends of the nodes, by the addresses of their machines.
     pub(crate) hosts: FxHashMap<IpAddr, usize>,
+    /// True beside another pod network, where a host sends from the address of its machine.
+    pub(crate) is_beside: bool,
     /// For each world, the pods by namespace and address. Tenants may have the same addresses.
     by_address: [FxHashMap<(Arc<str>, IpAddr), usize>; 2],
 }
@@ -87,6 +89,7 @@ impl Ends {
             rules,
             worlds,
             hosts: FxHashMap::default(),
+            is_beside: cluster.features.is_policy_only,
             by_address: Default::default(),
         };
         let mut of_classes: Vec<usize> = Vec::new();

@@ -251,9 +251,18 @@ impl<'a> Situations<'a> {
                 (first.unwrap_or(&from.main), None, Some(address))
             }
         };
+        let own = sender.addresses[pair.family].ok_or(Absence::Address)?;
+        let machine = match (&ends.all[pair.from].kind, pair.to) {
+            (Kind::Node(_, machine), Receiver::End(to))
+                if ends.is_beside && !ends.are_local(pair.from, to) =>
+            {
+                machine[pair.family]
+            }
+            _ => None,
+        };
         Ok(Route {
             sender,
-            source: sender.addresses[pair.family].ok_or(Absence::Address)?,
+            source: machine.unwrap_or(own),
             receiver,
             destination: destination.ok_or(Absence::Address)?,
         })
@@ -358,6 +367,8 @@ impl<'a> Situations<'a> {
                 (Some(_), Some(node)) => host_port(node),
                 _ => route.sender.name().to_owned(),
             };
+            let is_own = route.sender.addresses[pair.family] == Some(route.source);
+            let client = client.or(Some(route.source).filter(|_| !is_own));
             for interface in used.into_iter().chain([route.sender]) {
                 excerpt.add(interface, &ends.rules);
             }

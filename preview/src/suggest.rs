@@ -269,7 +269,9 @@ impl Suggesting<'_> {
     ) -> Result<Vec<Peer>, &'static str> {
         let config = &self.cluster.config;
         // The join networks have the addresses of the nodes' hosts within the pod network.
-        let join = config.hosts.iter().flat_map(|it| &it.join_cidrs);
+        let is_full = !self.cluster.features.is_policy_only;
+        let hosts = config.hosts.iter().filter(|_| is_full);
+        let join = hosts.flat_map(|it| &it.join_cidrs);
         let whole = |network: IpNet| Peer::Network(network, Vec::new());
         let peers = match (end.kind, end.address) {
             (EndKind::Workload, _) => {
@@ -284,7 +286,7 @@ impl Suggesting<'_> {
                 )]
             }
             // Clients reach any node, and nodes come and go.
-            (EndKind::Node, _) if !is_receiver => join.copied().map(whole).collect(),
+            (EndKind::Node, _) if !is_receiver && is_full => join.copied().map(whole).collect(),
             (EndKind::Node | EndKind::Outside, Some(address)) => vec![whole(address.into())],
             (EndKind::Node, None) => {
                 let addresses = self.cluster.nodes().flat_map(|it| it.1).map(IpNet::from);
