@@ -8,6 +8,7 @@
 //!
 //! `record.json` has the ConfigMaps in which two replicas of a later version store connections.
 //! `http.json` has one with requests, and the ConfigMap of the HTTP rules.
+//! `policy-only.json` has a pod of another network.
 //!
 //! Must not: change the files. Clusters contain them.
 
@@ -25,9 +26,11 @@ use uuid::Uuid;
 
 use weft_controller::chassis::{Chassis, Configuration as ChassisConfiguration, Effect, Event};
 use weft_northd::index::{self, Index, NbRow, Object};
+use weft_northd::internal::index_with;
 use weft_operator::{Acknowledged, Candidate, Configuration, Settings, Standing, Trust, run_setup};
 use weft_ovsdb::{Datum, Row, RowChange, Stored};
 use weft_requests::internal::{Field, Rules, Table, normalise};
+use weft_schema::internal::settings::Features;
 use weft_schema::{nb, service};
 
 use api_server::ApiServer;
@@ -123,6 +126,29 @@ fn pods_and_hosts_keep_their_addresses() {
         let mut addresses = row.addresses.iter().flat_map(|text| text.split(' '));
         assert!(addresses.any(|it| it == address), "{port}: {row:?}");
     }
+}
+
+#[test]
+fn a_pod_of_another_network_keeps_its_reported_addresses() {
+    let mut features = Features::of_new_cluster();
+    features.is_policy_only = true;
+    let config = index::Config {
+        records: index::Records::Annotations,
+        ..index::Config::default()
+    };
+    let mut index = index_with(config, features).expect("a valid configuration");
+    let cluster = ApiServer::with(include_str!("stored/policy-only.json"));
+    let shop = serde_json::from_value(json!({"metadata": {"name": "shop"}}));
+    index.apply(Object::Namespace(shop.expect("a Namespace")));
+    let pod = serde_json::from_value::<Pod>(cluster.get("/api/v1/namespaces/shop/pods/web-0"));
+    index.apply(pod.expect("a Pod").into());
+    assert_eq!(index.translate().reported, []);
+    let row = index.rows().values().find(|row| row.name() == "shop_web-0");
+    let Some(NbRow::LogicalSwitchPort(row)) = row else {
+        panic!("the pod has no port: {row:?}")
+    };
+    let expected = ["0e:58:0a:f4:01:09 10.244.1.9 fd00:244:0:1::9"];
+    assert!(row.port_security.iter().eq(expected), "{row:?}");
 }
 
 #[tokio::test]
