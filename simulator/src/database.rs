@@ -15,6 +15,7 @@ use weft_ovsdb::{
     Condition, Connection, Database, DatabaseSchema, Datum, Event, Monitor, MonitorTable, Mutation,
     Mutator, Operation, Row, Server, Uuid,
 };
+use weft_schema::internal::cover;
 use weft_schema::vswitch::{Bridge, DATABASE, Interface, OpenVSwitch, Port};
 use weft_schema::{RowId, Table as _, keys};
 
@@ -41,6 +42,13 @@ impl Attachment {
         }
         let interface = interface.to_owned();
         Attachment { interface, ids }
+    }
+
+    /// Adds the text of a [`cover::Report`]: the addresses that another pod network has assigned.
+    #[must_use]
+    pub fn reporting(mut self, report: String) -> Attachment {
+        self.ids.insert(cover::REPORT.to_owned(), report);
+        self
     }
 }
 
@@ -107,6 +115,17 @@ impl NodeDatabase {
 
     pub(crate) fn server(&self) -> &Server {
         &self.server
+    }
+
+    pub(crate) async fn set_policy_only(&self) -> Result<()> {
+        let mode = Datum::from_iter([(cover::MODE, cover::POLICY_ONLY)]);
+        let operation = Operation::Mutate {
+            table: OpenVSwitch::NAME.into(),
+            conditions: Vec::new(),
+            mutations: vec![Mutation::new("external_ids", Mutator::Insert, mode)],
+        };
+        self.connection.transact(vec![operation]).await?;
+        Ok(())
     }
 
     pub(crate) fn waiting(&self) -> usize {

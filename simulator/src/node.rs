@@ -103,6 +103,14 @@ impl Node {
         self.address
     }
 
+    /// Records the mode policy-only, as the set-up of a node does.
+    ///
+    /// # Errors
+    /// If the database refuses the transaction.
+    pub async fn set_policy_only(&self) -> Result<()> {
+        self.database.set_policy_only().await
+    }
+
     /// Attaches interfaces in one transaction, as the CNI plugin does. Each receiver gets the time
     /// at which a controller marks its interface as installed.
     ///

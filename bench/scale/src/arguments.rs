@@ -66,6 +66,10 @@ pub(crate) struct Arguments {
     #[arg(long)]
     kubeadm: bool,
 
+    /// Only enforce policy, beside another pod network
+    #[arg(long, conflicts_with = "kubeadm")]
+    policy_only: bool,
+
     /// Replicas that run in the steps node, pod, churn, reconnect and faults
     #[arg(long, default_value_t = 2, value_name = "COUNT", value_parser = value_parser!(u8).range(1..=3))]
     pub(crate) replicas: u8,
@@ -184,6 +188,7 @@ impl Arguments {
                 services: times(self.services_per_node).min(OBJECTS_MAX),
                 policies: times(self.policies_per_node).min(OBJECTS_MAX),
                 is_kubeadm: self.kubeadm,
+                is_policy_only: self.policy_only,
             }
         };
         sizes.into_iter().map(workload).collect()

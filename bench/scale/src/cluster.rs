@@ -61,7 +61,11 @@ impl<'a> Cluster<'a> {
         let name = node_name(number);
         let address = SocketAddrV4::new(node_address(number), OVSDB_PORT);
         let node = self.simulator.add_node(&name, address).await?;
-        interfaces.insert(0, Attachment::new("weft0", &format!("_join_{name}"), None));
+        if self.workload.is_policy_only {
+            node.set_policy_only().await?;
+        } else {
+            interfaces.insert(0, Attachment::new("weft0", &format!("_join_{name}"), None));
+        }
         node.attach(&interfaces).await?;
         self.nodes.push(node);
         Ok(())
@@ -83,7 +87,7 @@ impl<'a> Cluster<'a> {
         let (object, began) = (objects::pod(pod), Instant::now());
         let uid = self.api.create(object).await?;
         let mut installed = self.nodes[pod.node]
-            .attach(&[attachment(pod, &uid)])
+            .attach(&[attachment(&self.workload, pod, &uid)])
             .await?;
         let installed = installed.pop().context("one receiver for each interface")?;
         Ok(installed.await? - began)
@@ -93,7 +97,11 @@ impl<'a> Cluster<'a> {
     pub(crate) async fn report_running(&self, pod: &Pod) -> Result<()> {
         let path = objects::pod_path(pod);
         loop {
-            if let Some(address) = objects::allocated_address(&self.api.get(&path).await?) {
+            let address = match self.workload.is_policy_only {
+                true => Some(pod.other_address().to_string()),
+                false => objects::allocated_address(&self.api.get(&path).await?),
+            };
+            if let Some(address) = address {
                 let status = objects::running(pod, &address);
                 return self.api.patch_status(&path, status).await;
             }
@@ -204,8 +212,14 @@ impl Sample {
     }
 }
 
-pub(crate) fn attachment(pod: &Pod, uid: &str) -> Attachment {
-    Attachment::new(&pod.interface(), &pod.port(), Some(uid))
+pub(crate) fn attachment(workload: &Workload, pod: &Pod, uid: &str) -> Attachment {
+    let attachment = Attachment::new(&pod.interface(), &pod.port(), Some(uid));
+    if !workload.is_policy_only {
+        return attachment;
+    }
+    let (address, [.., a, b, c]) = (pod.other_address(), pod.other_address().octets());
+    let mac = format!("02:00:00:{a:02x}:{b:02x}:{c:02x}");
+    attachment.reporting(format!("1767225600000 {mac} {address} 10.128.0.1"))
 }
 
 pub(crate) const POLL_PERIOD: Duration = Duration::from_millis(100);

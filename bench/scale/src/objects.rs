@@ -19,6 +19,10 @@ pub(crate) fn installation(
         true => "10.244.0.0/16",
         false => "10.128.0.0/10",
     };
+    let mode = match workload.is_policy_only {
+        true => "policy-only",
+        false => "full",
+    };
     let encoded = |text: &str| ByteString(text.into());
     let authorities = "weft-authorities";
     vec![
@@ -27,7 +31,7 @@ pub(crate) fn installation(
         json!({
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"namespace": SYSTEM, "name": "weft"},
-            "data": {"clusterCIDRs": pods, "serviceCIDRs": SERVICE_NETWORK},
+            "data": {"clusterCIDRs": pods, "serviceCIDRs": SERVICE_NETWORK, "mode": mode},
         }),
         json!({
             "apiVersion": "v1", "kind": "Secret",

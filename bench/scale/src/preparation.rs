@@ -1,7 +1,7 @@
 //! Builds a cluster as it is after a long life: all pods have addresses, run, and are attached.
 //!
 //! weft itself allocates the addresses, before any node exists that it could connect to. That
-//! process is not measured.
+//! process is not measured. Beside another pod network, it stores the reports of the nodes instead.
 
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,7 @@ use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::task::yield_now;
 use tokio::time::sleep;
+use weft_simulator::Behaviour;
 use weft_stream::pki::Issued;
 
 use crate::cluster::{Cluster, POLL_PERIOD, attachment};
@@ -35,11 +36,10 @@ pub(crate) async fn prepare(
     all(cluster, workload.namespaces(), namespace).await?;
     let uids = all(cluster, pods.len(), |n| api.create(objects::pod(&pods[n]))).await?;
 
-    progress.begin("weft allocates addresses");
-    cluster.replicas.start(1)?;
-    let addresses = await_addresses(cluster, &pods).await?;
-    await_host_addresses(cluster).await?;
-    cluster.replicas.stop().await?;
+    let addresses = match workload.is_policy_only {
+        true => Vec::from_iter(pods.iter().map(|it| it.other_address().to_string())),
+        false => allocate(cluster, &pods).await?,
+    };
 
     progress.begin("starting pods, creating Services and policies");
     let run = async |number: usize| {
@@ -63,12 +63,36 @@ pub(crate) async fn prepare(
     progress.begin("booting nodes");
     let mut interfaces = vec![Vec::new(); workload.nodes];
     for (pod, uid) in pods.iter().zip(&uids) {
-        interfaces[pod.node].push(attachment(pod, uid));
+        interfaces[pod.node].push(attachment(&workload, pod, uid));
     }
     for of_node in interfaces {
         cluster.boot_node(of_node).await?;
         progress.note(format!("{} of {}", cluster.nodes.len(), workload.nodes));
         yield_now().await;
+    }
+    if workload.is_policy_only {
+        store_reports(cluster).await?;
+    }
+    Ok(())
+}
+
+async fn allocate(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<Vec<String>> {
+    cluster.progress.begin("weft allocates addresses");
+    cluster.replicas.start(1)?;
+    let addresses = await_addresses(cluster, pods).await?;
+    await_host_addresses(cluster).await?;
+    cluster.replicas.stop().await?;
+    Ok(addresses)
+}
+
+async fn store_reports(cluster: &Cluster<'_>) -> Result<()> {
+    cluster.progress.begin("weft stores the reports of nodes");
+    cluster.replicas.start(1)?;
+    cluster.await_served().await;
+    cluster.stop_replicas().await?;
+    for node in &cluster.nodes {
+        node.behave(Behaviour::Dead).await?;
+        node.behave(Behaviour::Healthy).await?;
     }
     Ok(())
 }

@@ -203,6 +203,7 @@ fn parse(json: &Value) -> Option<Vec<Column>> {
                 services: count(Figure::Services)?,
                 policies: count(Figure::Policies)?,
                 is_kubeadm: false,
+                is_policy_only: false,
             },
             ended: text(&cluster["ended"]),
             notes: notes.filter_map(text).collect(),

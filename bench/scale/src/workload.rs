@@ -24,6 +24,8 @@ pub(crate) struct Workload {
     pub(crate) policies: usize,
     /// True if the pods' network is kubeadm's /16, and each node has a /24 of it.
     pub(crate) is_kubeadm: bool,
+    /// True if another network assigns the addresses of pods.
+    pub(crate) is_policy_only: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,6 +109,11 @@ impl Pod {
         format!("{}_{}", namespace_name(self.namespace), self.name())
     }
 
+    /// Returns the address that another network assigns to it.
+    pub(crate) fn other_address(&self) -> Ipv4Addr {
+        Ipv4Addr::from_bits(Ipv4Addr::new(10, 128, 1, 0).to_bits() + self.number as u32)
+    }
+
     pub(crate) fn interface(&self) -> String {
         format!("w{:014x}", self.number)
     }
@@ -151,6 +158,7 @@ pub(crate) mod tests {
             services: 0,
             policies: 0,
             is_kubeadm: false,
+            is_policy_only: false,
         }
     }
 
