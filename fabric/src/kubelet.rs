@@ -7,6 +7,8 @@
 //! Level, not edge: after every change the requested pods are compared with the running ones. A
 //! failed start is retried with back-off, as a real kubelet does. If the UID or the addresses of a
 //! port change, the pod is replaced, because a running pod cannot change its addresses.
+//!
+//! Beside another pod network, a port follows its pod. So the caller lists the pods instead.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +29,7 @@ use crate::{
     patience::scaled,
     pod::{Pod, PodSpec},
     responder::ContainerPort,
+    runtime::{Runtime, Scheduled},
 };
 
 /// Returns the ports that the pod `namespace/name` declares.
@@ -60,17 +63,9 @@ impl Kubelet {
     /// Starts and stops pods according to the ports in a northbound database.
     #[must_use]
     pub fn start(fabric: Arc<Fabric>, nb: Connection, ports_of: PortsOf) -> Kubelet {
-        let (report, pods) = watch::channel(Pods::new());
-        let cancel = CancellationToken::new();
-        let kubelet = Loop {
-            fabric,
-            ports_of,
-            report,
-            wanted: BTreeMap::new(),
-            entries: BTreeMap::new(),
-            work: JoinSet::new(),
-        };
-        let task = tokio::spawn(kubelet.run(nb, cancel.clone()));
+        let (kubelet, cancel) = (Loop::new(fabric, ports_of), CancellationToken::new());
+        let pods = kubelet.report.subscribe();
+        let task = tokio::spawn(kubelet.follow_ports(nb, cancel.clone()));
         Kubelet { pods, cancel, task }
     }
 
@@ -108,6 +103,21 @@ impl Kubelet {
     }
 }
 
+/// Returns a kubelet that starts and stops the pods of a list through a runtime.
+#[doc(hidden)]
+#[must_use]
+pub fn start_beside(
+    fabric: Arc<Fabric>,
+    (list, runtime): (watch::Receiver<Vec<Scheduled>>, Runtime),
+    ports_of: PortsOf,
+) -> Kubelet {
+    let (mut kubelet, cancel) = (Loop::new(fabric, ports_of), CancellationToken::new());
+    kubelet.runtime = Some(runtime);
+    let pods = kubelet.report.subscribe();
+    let task = tokio::spawn(kubelet.follow_list(list, cancel.clone()));
+    Kubelet { pods, cancel, task }
+}
+
 /// Returns the running pods.
 #[must_use]
 pub fn running(pods: &Pods) -> Vec<Arc<Pod>> {
@@ -132,7 +142,7 @@ fn describe(pods: &Pods) -> String {
     pods.iter().map(one).collect::<Vec<_>>().join("; ")
 }
 
-/// A pod that a row of the database requests.
+/// A pod that is to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Wanted {
     name: String,
@@ -151,6 +161,8 @@ struct Entry {
 struct Loop {
     fabric: Arc<Fabric>,
     ports_of: PortsOf,
+    /// `None` if weft is the pod network.
+    runtime: Option<Runtime>,
     report: watch::Sender<Pods>,
     wanted: BTreeMap<Uuid, Wanted>,
     entries: BTreeMap<String, Entry>,
@@ -165,7 +177,49 @@ enum Done {
 }
 
 impl Loop {
-    async fn run(mut self, nb: Connection, cancel: CancellationToken) {
+    fn new(fabric: Arc<Fabric>, ports_of: PortsOf) -> Loop {
+        Loop {
+            fabric,
+            ports_of,
+            runtime: None,
+            report: watch::Sender::default(),
+            wanted: BTreeMap::new(),
+            entries: BTreeMap::new(),
+            work: JoinSet::new(),
+        }
+    }
+
+    async fn follow_list(
+        mut self,
+        mut list: watch::Receiver<Vec<Scheduled>>,
+        cancel: CancellationToken,
+    ) {
+        let wanted = |(number, pod): (u128, &Scheduled)| {
+            let (namespace, name) = pod.name.split_once('/')?;
+            let wanted = Wanted {
+                name: pod.name.clone(),
+                port: keys::pod_port(namespace, name),
+                uid: pod.uid.clone(),
+                node: pod.node.clone(),
+                addresses: pod.addresses.clone(),
+            };
+            Some((Uuid::from_u128(number), wanted))
+        };
+        list.mark_changed();
+        loop {
+            tokio::select! {
+                () = cancel.cancelled() => break,
+                Some(Ok((name, done))) = self.work.join_next() => self.done(&name, done),
+                Ok(()) = list.changed() => {
+                    self.wanted = (0..).zip(&*list.borrow()).filter_map(wanted).collect();
+                }
+            }
+            self.reconcile();
+        }
+        self.stop_all().await;
+    }
+
+    async fn follow_ports(mut self, nb: Connection, cancel: CancellationToken) {
         let ports = || {
             MonitorTable::new(LogicalSwitchPort::NAME).columns([
                 "name",
@@ -207,6 +261,10 @@ impl Loop {
             }
             self.reconcile();
         }
+        self.stop_all().await;
+    }
+
+    async fn stop_all(mut self) {
         self.wanted.clear();
         self.reconcile();
         while let Some(done) = self.work.join_next().await {
@@ -321,6 +379,14 @@ impl Loop {
             container_ports: (self.ports_of)(&wanted.name),
         };
         let name = wanted.name.clone();
+        let sandbox = self.runtime.as_ref().map(|runtime| {
+            runtime(Scheduled {
+                name: name.clone(),
+                uid: spec.uid.clone(),
+                node: wanted.node.clone(),
+                addresses: wanted.addresses.clone(),
+            })
+        });
         self.entries.insert(
             name.clone(),
             Entry {
@@ -330,14 +396,11 @@ impl Loop {
             },
         );
         self.work.spawn(async move {
-            (
-                name,
-                Done::Started(
-                    Pod::start(&node, spec, scaled(ATTACH_PATIENCE))
-                        .await
-                        .map(Arc::new),
-                ),
-            )
+            let pod = match sandbox {
+                Some(sandbox) => sandbox.await.and_then(|it| Pod::run_in(&node, spec, it)),
+                None => Pod::start(&node, spec, scaled(ATTACH_PATIENCE)).await,
+            };
+            (name, Done::Started(pod.map(Arc::new)))
         });
     }
 

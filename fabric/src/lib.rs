@@ -32,6 +32,7 @@ pub mod policy;
 pub mod probe;
 pub mod responder;
 mod router;
+mod runtime;
 pub mod sandbox;
 pub mod switch;
 pub mod tap;
@@ -46,6 +47,8 @@ pub mod internal {
         set_up_host_in, watches, write_flows,
     };
     pub use crate::guest::Guest;
+    pub use crate::kubelet::start_beside;
     pub use crate::router::Router;
     pub use crate::router::model::{BgpPath, Neighbour, RouterBfd, RouterConfig, RouterKind};
+    pub use crate::runtime::{Runtime, Sandbox, Scheduled};
 }

@@ -15,6 +15,7 @@ use std::{
 };
 
 use anyhow::Context;
+use futures::future::BoxFuture;
 use tokio::{sync::Notify, task::JoinHandle};
 use uuid::Uuid;
 use weft_cni::{Attach, Attached, Detach, attach_pod, detach, netns::Netns};
@@ -24,6 +25,7 @@ use crate::{
     patience::scaled,
     ping::{Family, Pinger, Token, echo_request_token},
     responder::{ContainerPort, Responder},
+    runtime::Sandbox,
     tap::{Direction, Tap},
 };
 
@@ -45,9 +47,7 @@ pub struct PodSpec {
 pub struct Pod {
     spec: PodSpec,
     node: Arc<Node>,
-    netns: Netns,
-    sandbox: String,
-    attached: Attached,
+    sandbox: Box<dyn Sandbox>,
     pinger: Pinger,
     _responder: Responder,
     seen: Arc<Seen>,
@@ -101,8 +101,23 @@ impl Pod {
             .await?
             .with_context(|| format!("pod {} on {}", spec.name, node.name()))?;
         let mut attached = attached.into_iter().map(|(_, attached)| attached);
-        let attached = attached.next().context("an interface")?;
-        let tap = Tap::open(&netns, INTERFACE)?;
+        let sandbox = Own {
+            attached: attached.next().context("an interface")?,
+            node: Arc::clone(node),
+            netns,
+            id: sandbox,
+        };
+        Pod::run_in(node, spec, Box::new(sandbox))
+    }
+
+    /// Starts the responder in a sandbox that has its interface.
+    pub(crate) fn run_in(
+        node: &Arc<Node>,
+        spec: PodSpec,
+        sandbox: Box<dyn Sandbox>,
+    ) -> anyhow::Result<Pod> {
+        let netns = sandbox.netns();
+        let tap = Tap::open(netns, INTERFACE)?;
         let seen = Arc::new(Seen::default());
         let noted = Arc::clone(&seen);
         let watch = tokio::spawn(async move {
@@ -115,15 +130,13 @@ impl Pod {
                 }
             }
         });
-        let pinger = Pinger::open(&netns)?;
-        let responder = Responder::start(&netns, &spec.name, &spec.container_ports)
+        let pinger = Pinger::open(netns)?;
+        let responder = Responder::start(netns, &spec.name, &spec.container_ports)
             .with_context(|| format!("pod {}: responder", spec.name))?;
         Ok(Pod {
             spec,
             node: Arc::clone(node),
-            netns,
             sandbox,
-            attached,
             pinger,
             _responder: responder,
             seen,
@@ -136,17 +149,8 @@ impl Pod {
     /// # Errors
     /// The step that failed.
     pub async fn stop(&self) -> anyhow::Result<()> {
-        let what = Detach {
-            ovsdb: self.node.ovsdb(),
-            interface: INTERFACE.to_owned(),
-            sandbox: self.sandbox.clone(),
-            patience: scaled(DETACH_PATIENCE),
-        };
-        let node = self.node.netns().clone();
-        let detached = node.run_async(async move || detach(&what).await).await?;
-        let removed = Netns::remove(self.netns.path());
-        detached.with_context(|| format!("pod {}: detach", self.name()))?;
-        removed.with_context(|| format!("pod {}: network namespace", self.name()))
+        let removed = self.sandbox.remove().await;
+        removed.with_context(|| format!("pod {}", self.name()))
     }
 
     /// `namespace/name`.
@@ -176,19 +180,19 @@ impl Pod {
     /// Its network namespace.
     #[must_use]
     pub fn netns(&self) -> &Netns {
-        &self.netns
+        self.sandbox.netns()
     }
 
     /// Result of the attachment: MAC, addresses, gateways, MTU.
     #[must_use]
     pub fn attached(&self) -> &Attached {
-        &self.attached
+        self.sandbox.attached()
     }
 
     /// Its addresses.
     #[must_use]
     pub fn addresses(&self) -> Vec<IpAddr> {
-        self.attached
+        self.attached()
             .addresses
             .iter()
             .map(|network| network.addr())
@@ -208,7 +212,7 @@ impl Pod {
     /// # Errors
     /// If the interface no longer exists.
     pub fn tap(&self) -> anyhow::Result<Tap> {
-        Ok(Tap::open(&self.netns, INTERFACE)?)
+        Ok(Tap::open(self.netns(), INTERFACE)?)
     }
 
     /// Sends one echo request and waits for its reply, without a time limit. Returns the round-trip
@@ -225,6 +229,41 @@ impl Pod {
     /// the token.
     pub(crate) async fn saw(&self, token: Token) {
         self.seen.wait_for(token).await;
+    }
+}
+
+/// A sandbox that weft has attached.
+#[derive(Debug)]
+struct Own {
+    node: Arc<Node>,
+    netns: Netns,
+    id: String,
+    attached: Attached,
+}
+
+impl Sandbox for Own {
+    fn netns(&self) -> &Netns {
+        &self.netns
+    }
+
+    fn attached(&self) -> &Attached {
+        &self.attached
+    }
+
+    fn remove(&self) -> BoxFuture<'_, anyhow::Result<()>> {
+        let what = Detach {
+            ovsdb: self.node.ovsdb(),
+            interface: INTERFACE.to_owned(),
+            sandbox: self.id.clone(),
+            patience: scaled(DETACH_PATIENCE),
+        };
+        Box::pin(async {
+            let node = self.node.netns();
+            let detached = node.run_async(async move || detach(&what).await).await?;
+            let removed = Netns::remove(self.netns.path());
+            detached.context("detach")?;
+            removed.context("network namespace")
+        })
     }
 }
 
