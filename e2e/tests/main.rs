@@ -162,6 +162,9 @@ fn run_inside() -> ExitCode {
     if case.needs_userspace.is_some() {
         cases::DATAPATH.get_or_init(|| Datapath::Userspace);
     }
+    if case.is_beside {
+        cases::MODE.get_or_init(|| cases::Mode::Beside);
+    }
     if let Err(error) = keep_order() {
         return fail(&format!("{error:#}"));
     }

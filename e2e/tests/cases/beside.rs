@@ -2,7 +2,8 @@
 
 mod kinds;
 mod lifecycle;
-mod network;
+pub(super) mod network;
+mod pods;
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,9 +15,11 @@ use weft_schema::service::HAIRPIN;
 
 pub(super) use self::kinds::*;
 pub(super) use self::lifecycle::*;
-use self::network::{Pod, are_denied, gateway, install, proxy, reaches, service, service_manifest};
+use self::network::{are_denied, gateway, install, proxy, reaches, service, service_manifest};
+use self::pods::Pod;
+pub(super) use self::pods::Scheduler;
 use super::inspect::answers;
-use super::lab::{sh, underlay};
+use super::lab::{DIRECTORY, sh, underlay};
 use super::packet;
 use super::witness::{self, Over, Witness};
 
@@ -131,7 +134,19 @@ pub(super) async fn policies_hold_beside_a_bridge_and_a_routed_network() -> Resu
             "a fragment has arrived"
         );
 
-        commands_show_where_weft_ends().await
+        commands_show_where_weft_ends().await?;
+
+        reaches(hosts[1], (c.addresses, 80), ("c", underlay(2))).await?;
+        lab.write(
+            "suggested",
+            Some(&suggestions_and_previews_use_the_record().await?),
+        )?;
+        lab.await_group("shop: app=f").await?;
+        lab.flows_are_as_computed().await?;
+        are_denied(&[(f.netns(), c.addresses, 80)]).await?;
+        reaches(c.netns(), (service(6), 80), ("f", c.addresses)).await?;
+        reaches(hosts[1], (c.addresses, 80), ("c", underlay(2))).await?;
+        reaches(&outside, (underlay(1), 30_003), ("c", gateway(1))).await
     })
     .await
 }
@@ -200,6 +215,35 @@ async fn commands_show_where_weft_ends() -> Result<()> {
         &["shop/c", "shop/e"],
     )
     .await
+}
+
+/// Returns the suggested policies.
+async fn suggestions_and_previews_use_the_record() -> Result<String> {
+    let sources = format!(
+        "--manifests {DIRECTORY} --socket /run/weft/status.sock --set mode=policy-only --set clusterCIDRs={}",
+        super::preview::NETWORKS.join(",")
+    );
+    // The preview of the result has no end for a client with the address of a gateway.
+    let parts = [
+        "name: recorded-c",
+        "10.128.0.1/32",
+        "172.30.0.2/32",
+        "name: recorded-f",
+        "# shop/c",
+        "not compared",
+    ];
+    let suggest = format!("suggest shop {sources}");
+    answers(&suggest, 3, &parts).await?;
+    let closed = "{kind: NetworkPolicy, metadata: {name: f, namespace: shop}, spec: {podSelector: {matchLabels: {app: f}}}}";
+    std::fs::write("/run/weft/closed.yaml", closed)?;
+    let preview = format!("preview -f /run/weft/closed.yaml {sources}");
+    answers(
+        &preview,
+        1,
+        &["recorded connections break", "shop/c", "shop/f"],
+    )
+    .await?;
+    super::preview::output(&suggest).await
 }
 
 /// Returns whether a frame with this text has reached a pod. An allowed request of `client` follows

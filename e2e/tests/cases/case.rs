@@ -9,6 +9,7 @@ use std::{pin::Pin, time::Duration};
 pub(crate) type Running = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
 /// A case.
+#[derive(Clone)]
 pub(crate) struct Case {
     /// The tested behaviour, as a sentence.
     pub name: &'static str,
@@ -22,6 +23,10 @@ pub(crate) struct Case {
     pub needs_userspace: Option<&'static str>,
     /// True if no other case may run on its machine meanwhile.
     pub runs_alone: bool,
+    /// True if weft only enforces policy in its labs, beside another pod network.
+    pub is_beside: bool,
+    /// The set of its twin in that mode. `None` if it has no twin.
+    twin: Option<&'static str>,
     /// Its file, without `.rs`.
     module: &'static str,
     /// [`USUAL`], or the name of a set of heavy cases.
@@ -38,6 +43,8 @@ impl Case {
             needs_kernel: None,
             needs_userspace: None,
             runs_alone: false,
+            is_beside: false,
+            twin: None,
             module,
             set: USUAL,
             depends_on_datapath: false,
@@ -81,6 +88,25 @@ impl Case {
     pub(super) fn heavy(mut self, set: &'static str) -> Case {
         self.set = set;
         self
+    }
+
+    /// Adds a twin that runs in the mode policy-only. It belongs to this set, and to the file
+    /// `beside`.
+    pub(super) fn beside(mut self, set: &'static str) -> Case {
+        self.twin = Some(set);
+        self
+    }
+
+    /// Returns the case, and its twin if it has one.
+    pub(super) fn with_twin(self) -> impl Iterator<Item = Case> {
+        let twin = self.twin.map(|set| Case {
+            name: format!("beside_another_network_{}", self.name).leak(),
+            is_beside: true,
+            module: "beside",
+            set,
+            ..self.clone()
+        });
+        [self].into_iter().chain(twin)
     }
 
     /// Extends the time limit.

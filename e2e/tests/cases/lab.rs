@@ -19,7 +19,7 @@ use weft_e2e::{
 };
 use weft_fabric::{
     fabric::{Fabric, FabricConfig},
-    kubelet::{Kubelet, PodState, Pods},
+    kubelet::{Kubelet, PodState, Pods, PortsOf},
     node::{Datapath, Node},
     node::{underlay_ipv4, underlay_ipv6},
     patience::scaled,
@@ -32,6 +32,7 @@ use weft_fabric::{
 use weft_ovsdb::Connection;
 
 use super::{
+    beside::Scheduler,
     packet::contains,
     programs::{NB, Programs, Role, Setting},
 };
@@ -44,6 +45,28 @@ pub(super) const DIRECTORY: &str = "/run/weft/manifests";
 pub(crate) const AS_WEFT: &str = "WEFT_AS_WEFT";
 /// The datapath of all labs, if the row of the running case names one.
 pub(crate) static DATAPATH: OnceLock<Datapath> = OnceLock::new();
+/// The mode of all labs, if the running case is a twin.
+pub(crate) static MODE: OnceLock<Mode> = OnceLock::new();
+
+/// The job of weft in a lab.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// It is the pod network.
+    Full,
+    /// It is installed beside another one, through which the kubelet starts pods.
+    Beside,
+    /// The case itself installs it there, and starts pods.
+    BesideByHand,
+}
+
+impl Mode {
+    fn admit(self, manifests: &str) -> anyhow::Result<String> {
+        match self {
+            Mode::Beside => Scheduler::admit(manifests),
+            Mode::Full | Mode::BesideByHand => Ok(manifests.to_owned()),
+        }
+    }
+}
 
 pub(super) struct Lab {
     pub fabric: Arc<Fabric>,
@@ -51,6 +74,9 @@ pub(super) struct Lab {
     pub kubelet: Kubelet,
     pub nb: Connection,
     pub programs: Programs,
+    pub mode: Mode,
+    /// Only in [`Mode::Beside`].
+    scheduler: Option<Scheduler>,
     /// Texts of log lines that this case provokes.
     expected: Vec<&'static str>,
 }
@@ -94,6 +120,17 @@ pub(super) async fn run_all(
     manifests: &str,
     case: impl AsyncFnOnce(&mut Lab) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    let mode = MODE.get().copied().unwrap_or(Mode::Full);
+    run_in((setting, mode), config, manifests, case).await
+}
+
+/// Like [`run_all`], in the given mode.
+pub(super) async fn run_in(
+    setting: (Setting, Mode),
+    config: FabricConfig,
+    manifests: &str,
+    case: impl AsyncFnOnce(&mut Lab) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let config = FabricConfig {
         datapath: config.datapath.or(DATAPATH.get().copied()),
         ..config
@@ -129,7 +166,7 @@ fn keep_idle_connections(node: &Node) -> anyhow::Result<()> {
 
 impl Lab {
     async fn start(
-        setting: Setting,
+        (setting, mode): (Setting, Mode),
         config: &FabricConfig,
         manifests: &str,
     ) -> anyhow::Result<Lab> {
@@ -139,22 +176,26 @@ impl Lab {
             keep_idle_connections(node)?;
         }
         fs::create_dir_all(DIRECTORY)?;
-        fs::write(format!("{DIRECTORY}/case.yaml"), manifests)?;
-        let programs = Programs::start(setting, &fabric).await?;
+        fs::write(format!("{DIRECTORY}/case.yaml"), mode.admit(manifests)?)?;
+        let programs = Programs::start((setting, mode), &fabric).await?;
         let nb = programs.northbound();
         let ports = [(Transport::Tcp, 80), (Transport::Udp, 53)]
             .map(|(transport, port)| ContainerPort { transport, port });
-        let kubelet = Kubelet::start(
-            Arc::clone(&fabric),
-            nb.clone(),
-            Arc::new(move |_| ports.to_vec()),
-        );
+        let ports: PortsOf = Arc::new(move |_| ports.to_vec());
+        let (kubelet, scheduler) = if mode == Mode::Beside {
+            let (kubelet, scheduler) = Scheduler::start(&fabric, ports).await?;
+            (kubelet, Some(scheduler))
+        } else {
+            (Kubelet::start(Arc::clone(&fabric), nb.clone(), ports), None)
+        };
         Ok(Lab {
             fabric,
             auditor,
             kubelet,
             nb,
             programs,
+            mode,
+            scheduler,
             expected: Vec::new(),
         })
     }
@@ -248,13 +289,13 @@ impl Lab {
         match manifests {
             // Renamed into place, so that the watcher never sees half a file.
             Some(text) => {
-                fs::write(format!("/run/weft/{file}.new"), text)?;
+                fs::write(format!("/run/weft/{file}.new"), self.mode.admit(text)?)?;
                 fs::rename(format!("/run/weft/{file}.new"), path)?;
             }
             None if fs::exists(&path)? => fs::remove_file(path)?,
             None => {}
         }
-        Ok(())
+        self.scheduler.iter().try_for_each(Scheduler::read)
     }
 
     /// Counts the bundles that each node has acknowledged, according to the log.

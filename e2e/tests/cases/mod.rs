@@ -102,19 +102,20 @@ mod witness;
 pub(crate) use case::{Case, USUAL};
 pub(crate) use harness::{HOLD, hold};
 pub(crate) use host::AS_WEFT_CNI;
-pub(crate) use lab::{AS_WEFT, DATAPATH};
+pub(crate) use lab::{AS_WEFT, DATAPATH, MODE, Mode};
 
 macro_rules! cases {
     ($($module:ident :: $name:ident $(. $mark:ident ($($value:expr)?))*,)*) => {
         /// All cases.
-        pub(crate) static ALL: LazyLock<Vec<Case>> = LazyLock::new(|| vec![$(
+        pub(crate) static ALL: LazyLock<Vec<Case>> = LazyLock::new(|| [$(
             Case::new(stringify!($module), stringify!($name), || Box::pin($module::$name()))
                 $(.$mark($($value)?))*,
-        )*]);
+        )*].into_iter().flat_map(Case::with_twin).collect());
     };
 }
 
 const IPSEC: &str = "only the kernel encrypts";
+const POLICY_ONLY: &str = "policy-only";
 
 // The marks are methods of `Case`.
 cases! {
@@ -158,7 +159,7 @@ cases! {
     standalone::restarting_an_external_ovsdb_server_disturbs_nothing,
     standby::a_second_controller_stands_by_and_takes_over_without_changing_a_flow,
     standby::weft_follows_the_leader_of_a_database_cluster_and_waits_for_its_quorum,
-    record::the_record_equals_what_was_sent_across_a_restart_and_a_reused_address,
+    record::the_record_equals_what_was_sent_across_a_restart_and_a_reused_address.beside(POLICY_ONLY),
     record::a_burst_a_stopped_controller_and_a_late_start_hide_no_pair,
     record::sweeps_are_folded_and_the_record_of_other_pods_stays_exact,
     restart::a_restart_reads_little_of_a_large_switch_and_still_finds_an_edit,
@@ -174,6 +175,7 @@ cases! {
     problems::status_names_nodes_that_claim_one_port_or_one_identity,
     problems::status_names_files_and_rows_that_weft_cannot_use,
     page::in_a_browser_the_page_agrees_with_the_switches_and_only_the_operator_reads_it.heavy("browser"),
+    page::in_a_browser_the_page_shows_which_pods_of_another_network_are_covered.heavy("browser"),
     churn::random_changes_give_the_same_flows_as_a_recompute_and_lose_no_packet_of_others.heavy("random").more_seconds(churn::changes()),
     faults::a_crashed_switch_gets_its_flows_back_in_the_right_order.datapath(),
     faults::a_crashed_ovsdb_server_affects_no_other_node_and_is_followed_again,
@@ -287,22 +289,22 @@ cases! {
     switch_pod::the_pod_reports_a_kernel_without_the_datapath_and_falls_back_to_userspace,
     switch_pod::a_table_of_connections_that_fills_up_is_reported,
     by_hand::each_of_two_routers_decrements_the_ttl_once,
-    policies::a_port_group_accepts_only_what_its_acls_allow,
-    policies::every_kind_of_acl_passes_and_drops_the_packets_that_ovn_describes,
-    policies::a_denial_holds_beside_thousands_of_rules_about_the_same_port.heavy("huge"),
-    policies::a_network_policy_is_enforced_between_nodes_and_follows_labels,
-    policies::acls_judge_sctp_and_pass_errors_of_allowed_connections,
-    policy_changes::a_new_rule_ends_established_connections_and_its_removal_revives_them.datapath(),
-    policy_changes::the_first_rules_of_a_port_judge_its_open_connections_by_their_client,
-    policy_changes::no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_replaced,
-    policy_connections::a_feed_from_a_server_stops_at_a_denial_and_continues_when_it_is_allowed_again,
-    policy_connections::policies_of_administrators_apply_to_a_pod_that_reaches_itself_through_a_service,
-    policy_connections::a_pod_does_not_inherit_the_connections_of_an_ended_pod_with_its_address,
+    policies::a_port_group_accepts_only_what_its_acls_allow.beside(POLICY_ONLY),
+    policies::every_kind_of_acl_passes_and_drops_the_packets_that_ovn_describes.beside(POLICY_ONLY),
+    policies::a_denial_holds_beside_thousands_of_rules_about_the_same_port.heavy("huge").beside(POLICY_ONLY),
+    policies::a_network_policy_is_enforced_between_nodes_and_follows_labels.beside(POLICY_ONLY),
+    policies::acls_judge_sctp_and_pass_errors_of_allowed_connections.beside(POLICY_ONLY),
+    policy_changes::a_new_rule_ends_established_connections_and_its_removal_revives_them.datapath().beside(POLICY_ONLY),
+    policy_changes::the_first_rules_of_a_port_judge_its_open_connections_by_their_client.beside(POLICY_ONLY),
+    policy_changes::no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_replaced.beside(POLICY_ONLY),
+    policy_connections::a_feed_from_a_server_stops_at_a_denial_and_continues_when_it_is_allowed_again.beside(POLICY_ONLY),
+    policy_connections::policies_of_administrators_apply_to_a_pod_that_reaches_itself_through_a_service.beside(POLICY_ONLY),
+    policy_connections::a_pod_does_not_inherit_the_connections_of_an_ended_pod_with_its_address.beside(POLICY_ONLY),
     domain_names::a_pod_reaches_the_addresses_of_its_names_from_the_first_packet_on,
-    domain_names::an_open_connection_outlives_the_ttl_and_ends_with_its_rule,
+    domain_names::an_open_connection_outlives_the_ttl_and_ends_with_its_rule.beside(POLICY_ONLY),
     domain_names::dns_and_known_addresses_work_without_a_controller_and_after_its_restart,
-    domain_names::a_held_packet_stays_denied_when_its_pod_is_deleted,
-    domain_names::a_flood_of_names_harms_no_other_pod_and_other_servers_open_nothing.alone(),
+    domain_names::a_held_packet_stays_denied_when_its_pod_is_deleted.beside(POLICY_ONLY),
+    domain_names::a_flood_of_names_harms_no_other_pod_and_other_servers_open_nothing.alone().beside(POLICY_ONLY),
     acl_stages::every_action_decides_and_logs_in_every_stage,
     samples::an_acl_sends_one_ipfix_record_for_each_new_connection,
     acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,
@@ -311,12 +313,12 @@ cases! {
     fragments::acls_judge_fragments_by_the_ports_of_their_datagram,
     fragments::fragments_open_connections_to_balancers_of_switches_and_routers,
     fragments::ipv4_fragments_return_to_their_sender_through_a_balancer.kernel_only("the userspace datapath damages them"),
-    large_policies::faulty_policies_close_only_their_own_pods,
-    large_policies::huge_policies_hold_and_affect_only_their_own_pods.heavy("huge").more_seconds(180),
-    large_policies::huge_sets_and_lists_of_acls_lose_no_denial.heavy("huge").more_seconds(180),
-    policy_model::random_policies_have_the_effect_that_a_simple_model_predicts.heavy("random").more_seconds(180),
+    large_policies::faulty_policies_close_only_their_own_pods.beside(POLICY_ONLY),
+    large_policies::huge_policies_hold_and_affect_only_their_own_pods.heavy("huge").more_seconds(180).beside(POLICY_ONLY),
+    large_policies::huge_sets_and_lists_of_acls_lose_no_denial.heavy("huge").more_seconds(180).beside(POLICY_ONLY),
+    policy_model::random_policies_have_the_effect_that_a_simple_model_predicts.heavy("random").more_seconds(180).beside(POLICY_ONLY),
     policy_model::random_policies_have_the_same_effect_without_identities.heavy("random"),
-    policy_model::random_policies_of_all_kinds_combine_as_the_model_predicts.heavy("random").more_seconds(240),
+    policy_model::random_policies_of_all_kinds_combine_as_the_model_predicts.heavy("random").more_seconds(240).beside(POLICY_ONLY),
     random_requests::random_http_rules_filter_requests_as_the_model_predicts.kernel_only(random_requests::ABORTS).more_seconds(60),
     random_requests::many_random_http_rules_filter_requests_as_the_model_predicts.kernel_only(random_requests::ABORTS).heavy("random").more_seconds(300),
     http::ingress_rules_filter_the_requests_of_pods_and_outside_clients.datapath(),
@@ -331,10 +333,10 @@ cases! {
     http::a_second_leg_does_not_outlive_its_rule_as_a_connection_of_the_server.datapath(),
     http::connections_follow_their_rules_and_replicas_also_without_a_controller.datapath(),
     cilium::each_entity_matches_its_own_peers_also_through_a_node_port,
-    cilium::dns_rules_add_up_and_each_query_of_a_connection_is_filtered.datapath(),
+    cilium::dns_rules_add_up_and_each_query_of_a_connection_is_filtered.datapath().beside(POLICY_ONLY),
     cilium::names_of_cilium_open_only_outside_addresses_and_unserved_rules_drop,
-    preview::a_preview_of_random_changes_agrees_with_real_packets.more_seconds(30),
-    preview::the_policies_that_a_trace_prints_allow_only_its_connection,
+    preview::a_preview_of_random_changes_agrees_with_real_packets.more_seconds(30).beside(POLICY_ONLY),
+    preview::the_policies_that_a_trace_prints_allow_only_its_connection.beside(POLICY_ONLY),
     suggestions::suggested_policies_keep_the_recorded_connections_and_deny_all_others,
     identities::an_identity_travels_with_every_packet_and_no_pod_can_forge_it,
     identities::known_labels_change_no_other_node_and_no_change_opens_or_closes_a_pod,
@@ -392,6 +394,7 @@ cases! {
     robustness::an_encrypted_cluster_keeps_every_promise_under_faults.kernel_only(IPSEC).heavy("robustness").more_seconds(780),
     robustness::a_cluster_with_vxlan_keeps_every_promise_under_faults.more_seconds(780),
     robustness::a_cluster_without_tunnels_keeps_every_promise_under_faults.more_seconds(780),
+    robustness::a_cluster_beside_another_network_keeps_every_promise_under_faults.more_seconds(780),
     robustness::new_seeds_keep_every_promise_under_faults.kernel_only(IPSEC).heavy("robustness").more_seconds(robustness::seconds() + 900),
     robustness::every_pair_of_features_meets_within_a_few_seeds,
     robustness::the_fixed_seeds_have_every_feature_and_every_fault,

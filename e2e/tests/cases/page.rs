@@ -6,13 +6,14 @@ use std::process::Stdio;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use weft_e2e::browser::Browser;
 use weft_fabric::probe::{Family, Probe, reach};
 use weft_fabric::{patience::scaled, switch};
 
 use super::inspect::{PODS, enable_loopback, expect_an_outage, get, shop};
-use super::lab::{self, PATIENCE, weft};
+use super::lab::{self, Mode, PATIENCE, weft};
+use super::policies::{DB, SHOP};
 
 pub(super) async fn in_a_browser_the_page_agrees_with_the_switches_and_only_the_operator_reads_it()
 -> Result<()> {
@@ -20,19 +21,10 @@ pub(super) async fn in_a_browser_the_page_agrees_with_the_switches_and_only_the_
         expect_an_outage(lab);
         enable_loopback().await?;
         let [web, other, db, ..] = lab.pods(PODS).await?;
-        let mut ui = Command::from(weft(&["ui"]))
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        let mut lines = BufReader::new(ui.stdout.take().context("a pipe")?).lines();
-        let line = tokio::time::timeout(scaled(PATIENCE), lines.next_line()).await??;
-        let url = line
-            .as_deref()
-            .and_then(|it| it.split(' ').next())
-            .context("an address")?;
-        only_the_operator_is_admitted(url).await?;
+        let (_ui, url) = serve().await?;
+        only_the_operator_is_admitted(&url).await?;
 
-        let mut browser = Browser::open(url).await?;
+        let mut browser = Browser::open(&url).await?;
         browser.shows("Service shop/db has no endpoints").await?;
         browser.click("web-0").await?;
         browser
@@ -116,6 +108,55 @@ pub(super) async fn in_a_browser_the_page_agrees_with_the_switches_and_only_the_
             .await
     })
     .await
+}
+
+pub(super) async fn in_a_browser_the_page_shows_which_pods_of_another_network_are_covered()
+-> Result<()> {
+    lab::MODE.get_or_init(|| Mode::Beside);
+    let office = lab::manifests(&[("office", &[])], &[("office/desk", "n1")]);
+    lab::run(2, &format!("{SHOP}---{DB}---\n{office}"), async |lab| {
+        enable_loopback().await?;
+        let [_, b, c, _] = lab.pods(["shop/a", "shop/b", "shop/c", "office/desk"]).await?;
+        let (_ui, url) = serve().await?;
+        let mut browser = Browser::open(&url).await?;
+        browser.shows("Nothing needs attention").await?;
+        browser.shows("the other pod network").await?;
+        browser.click("b").await?;
+        browser.shows("shop/b is covered on n2").await?;
+        browser.press("/shop/c shop/b:80\r").await?;
+        browser.shows("NetworkPolicy shop/db isolates the receiver").await?;
+        browser.press("/shop/a shop/b:80\r").await?;
+        browser.shows("Delivered to shop/b on n2").await?;
+        browser.shows("routes and firewalls of the other pod network").await?;
+
+        browser.click("Reachability").await?;
+        browser.shows("the other network decides").await?;
+        let text = browser.evaluate("document.body.innerText").await?.to_string();
+        ensure!(!text.contains("router"), "{text}");
+
+        let go = |path| json!({"url": format!("http://{PAGE}{path}")});
+        browser.call("Page.navigate", go("/map?of=shop")).await?;
+        ensure!(reach(&c, &b, Probe::Icmp, Family::Ipv4).await.is_none());
+        browser.shows("denied by shop/db").await?;
+
+        let running = "{kind: Pod, metadata: {name: old, namespace: shop}, spec: {nodeName: n1}, status: {podIPs: [{ip: 10.128.0.99}]}}";
+        lab.write("old", Some(running))?;
+        browser.click("Overview").await?;
+        browser.shows("1 pod is not covered").await?;
+        browser.click("old").await?;
+        browser.shows("shop/old is not covered").await
+    })
+    .await
+}
+
+/// Starts `weft ui`. Returns its process and its address.
+async fn serve() -> Result<(Child, String)> {
+    let mut ui = Command::from(weft(&["ui"]));
+    let mut ui = ui.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let mut lines = BufReader::new(ui.stdout.as_mut().context("a pipe")?).lines();
+    let line = tokio::time::timeout(scaled(PATIENCE), lines.next_line()).await??;
+    let url = line.as_deref().and_then(|it| it.split(' ').next());
+    Ok((ui, url.context("an address")?.to_owned()))
 }
 
 async fn only_the_operator_is_admitted(url: &str) -> Result<()> {

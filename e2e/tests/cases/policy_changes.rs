@@ -21,7 +21,7 @@ use weft_fabric::{
 };
 
 use super::{
-    lab::{self, Lab, PATIENCE},
+    lab::{self, Lab, Mode, PATIENCE},
     packet::{ethernet, kind_of, udp},
     policies::{DB, SHOP, set_acls, settle},
     refusal::is_refused,
@@ -74,8 +74,9 @@ pub(super) async fn no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_r
         &format!("{SHOP}---{open_to_a}"),
         async |lab: &mut Lab| {
             let [a, b, c] = &lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
-            // The new pod gets the address after that of c, which sends to it all the time.
-            let IpAddr::V4(last) = lab::address(c, Family::Ipv4)? else {
+            // The new pod gets the address after those of b and c, and c sends to it all the time.
+            let source = lab::address(c, Family::Ipv4)?;
+            let IpAddr::V4(last) = source.max(lab::address(b, Family::Ipv4)?) else {
                 bail!("not IPv4")
             };
             let target = SocketAddr::from((Ipv4Addr::from_bits(last.to_bits() + 1), 9));
@@ -84,22 +85,30 @@ pub(super) async fn no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_r
                 own,
                 gateway,
                 kind_of(target.ip()),
-                &udp(last.into(), target.ip(), 64, target.port(), b"early"),
+                &udp(source, target.ip(), 64, target.port(), b"early"),
             );
             let (tap, mut ticks) = (c.tap()?, interval(scaled(Duration::from_millis(2))));
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             lab.write("new", Some(NEW))?;
-            let mut started = pin!(lab.pods(["shop/a", "shop/b", "shop/c", "shop/new"]));
-            let [.., new] = loop {
+            let mut started = pin!(async {
+                // Another network connects the sandbox before weft does, while no container runs.
+                let before = match lab.mode {
+                    Mode::Full => 0,
+                    _ => unwanted_datagrams(&*lab.await_pod("shop/new").await?)?,
+                };
+                let pods = lab.pods(["shop/a", "shop/b", "shop/c", "shop/new"]);
+                anyhow::Ok((pods.await?, before))
+            });
+            let ([.., new], before) = loop {
                 tokio::select! {
                     biased;
                     pods = &mut started => break pods?,
                     _ = ticks.tick() => tap.send(&frame).await?,
                 }
             };
-            ensure!(new.addresses().contains(&target.ip()) && unwanted_datagrams(&new)? == 0);
+            ensure!(new.addresses().contains(&target.ip()) && unwanted_datagrams(&new)? == before);
             is_refused(a.netns(), Probe::Udp(9), target).await?;
-            ensure!(unwanted_datagrams(&new)? > 0);
+            ensure!(unwanted_datagrams(&new)? > before);
 
             let start = |from| Steady::start(from, b, Family::Ipv4).context("an address");
             let (allowed, denied) = (start(a)?, start(c)?);

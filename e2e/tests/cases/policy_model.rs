@@ -21,7 +21,7 @@ use weft_fabric::{
 };
 
 use super::{
-    lab::{self, Lab},
+    lab::{self, Lab, Mode},
     policies::{PROBES, settle},
     random_policies::{self, ACCOUNT},
 };
@@ -72,10 +72,11 @@ async fn run(senders: Senders, rounds: u64, has_cilium: bool) -> anyhow::Result<
                 &one,
             ];
             let networks = networks.map(str::to_owned);
+            let has_identities = senders == Senders::ByIdentity && lab.mode == Mode::Full;
             let mut has_used_identities = false;
             for round in 0..ROUNDS_MAX {
                 // The first rounds of a seed may have no rule that uses an identity.
-                if round >= rounds && (has_used_identities || senders == Senders::ByAddress) {
+                if round >= rounds && (has_used_identities || !has_identities) {
                     break;
                 }
                 let mut random = StdRng::seed_from_u64(seed.wrapping_add(round));
@@ -107,7 +108,7 @@ async fn run(senders: Senders, rounds: u64, has_cilium: bool) -> anyhow::Result<
                 let compared = compare(lab, &pods, &subjects, &policies).await;
                 compared.with_context(|| format!("WEFT_SEED={seed}, round {round}: {all}"))?;
             }
-            ensure!(has_used_identities == (senders == Senders::ByIdentity));
+            ensure!(has_used_identities == has_identities);
             Ok(())
         },
     )
@@ -277,10 +278,14 @@ async fn traced_by_switches(
         lab::address(from.pod, family)?,
         lab::address(to.pod, family)?,
     );
-    let packet = format!(
-        "{protocol},{ip}_src={source},{ip}_dst={target},nw_ttl=64,dl_dst={}",
-        from.gateway
+    let packet = format!("{protocol},{ip}_src={source},{ip}_dst={target},nw_ttl=64");
+    let of_network = format!(
+        "{packet},in_port={},dl_vlan=1,dl_src={},dl_dst={}",
+        to.ofport,
+        to.gateway,
+        to.pod.attached().mac
     );
+    let packet = format!("{packet},dl_dst={}", from.gateway);
     let (near, far) = (from.pod.node(), to.pod.node());
     let flow = format!(
         "{packet},in_port={},dl_src={}",
@@ -303,6 +308,9 @@ async fn traced_by_switches(
             "{packet},in_port={TUNNEL_OFPORT},tun_src={one},tun_dst={other},tun_id={key},dl_src={sender}"
         );
         trace = far.appctl("ofproto/trace", &[BR_INT, &flow]).await?;
+    } else if trace.contains(&format!("output port is {}\n", from.ofport)) {
+        // Another pod network carries the packet.
+        trace = far.appctl("ofproto/trace", &[BR_INT, &of_network]).await?;
     }
     Ok((
         trace.contains(&format!("output port is {}\n", to.ofport)),

@@ -19,7 +19,7 @@ use weft_fabric::{
 use weft_ovsdb::{Connection, Remote};
 use weft_schema::nb;
 
-use super::lab::{DIRECTORY, weft};
+use super::lab::{DIRECTORY, Mode, weft};
 use weft_fabric::patience::{patient, scaled};
 
 /// The programs that run.
@@ -29,8 +29,6 @@ pub(super) enum Setting {
     Whole,
     /// The same, with the host networks of the nodes.
     WithHosts,
-    /// The same, beside another pod network.
-    Beside,
     /// `weft run` on a separate host of the underlay.
     Remote,
     /// `weft northd`, `weft controller` and the database as separate processes.
@@ -75,6 +73,7 @@ pub(super) enum Role {
 /// See the [module](self).
 pub(super) struct Programs {
     setting: Setting,
+    mode: Mode,
     running: BTreeMap<Role, Child>,
     /// Additional options of the controller.
     options: Vec<String>,
@@ -85,9 +84,13 @@ pub(super) struct Programs {
 
 impl Programs {
     /// Starts all programs.
-    pub(super) async fn start(setting: Setting, fabric: &Arc<Fabric>) -> anyhow::Result<Programs> {
+    pub(super) async fn start(
+        (setting, mode): (Setting, Mode),
+        fabric: &Arc<Fabric>,
+    ) -> anyhow::Result<Programs> {
         let mut programs = Programs {
             setting,
+            mode,
             running: BTreeMap::new(),
             options: patience_with_nodes(),
             host: None,
@@ -106,7 +109,7 @@ impl Programs {
             write_nodes(&fabric.nodes_yaml())?;
         }
         // As the set-up of a cluster does, before a controller can connect.
-        for node in fabric.nodes().iter().filter(|_| setting == Setting::Beside) {
+        for node in fabric.nodes().iter().filter(|_| mode != Mode::Full) {
             node.vsctl(&[
                 "set",
                 "open_vswitch",
@@ -137,14 +140,12 @@ impl Programs {
             _ => format!("unix:{NB}"),
         };
         let mut command = match (self.setting, role) {
-            (Setting::Whole | Setting::WithHosts | Setting::Beside | Setting::Remote, _) => {
+            (Setting::Whole | Setting::WithHosts | Setting::Remote, _) => {
                 let mut command = weft(&["run", "--manifests", DIRECTORY, "--nodes", NODES]);
                 command.args(["--nb-listen", &listen, "--cilium-policies=enforce"]);
-                if self.setting == Setting::Beside {
-                    command.args([
-                        "--mode=policy-only",
-                        "--cluster-cidr=10.244.0.0/16,fd00:244::/56",
-                    ]);
+                if self.mode != Mode::Full {
+                    // Without the file, pods have no ports after a restart until nodes report them.
+                    command.args(["--mode=policy-only", "--nb-db", NB_FILE]);
                 }
                 if self.setting == Setting::WithHosts {
                     command.args(["--hosts", "--external-cidr", EXTERNAL]);

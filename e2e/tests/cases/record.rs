@@ -46,6 +46,10 @@ pub(super) async fn the_record_equals_what_was_sent_across_a_restart_and_a_reuse
         lab.write("case", Some(&shop))?;
         let [heir, ..] = &lab.pods(["shop/heir", "shop/desk", "shop/db"]).await?;
         ensure!(heir.addresses() == addresses, "{:?}", heir.addresses());
+        if lab.mode != lab::Mode::Full {
+            // The other network gives the heir a new MAC, and does not announce it over IPv6.
+            lab::sh(desk.netns(), "ip -6 neighbour flush all")?;
+        }
         settle(lab).await?;
         talk([heir, &desk, &db], &mut sent).await?;
         await_lines(&sent).await?;

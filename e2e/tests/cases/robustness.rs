@@ -48,6 +48,11 @@ pub(super) async fn a_cluster_without_tunnels_keeps_every_promise_under_faults()
     check_all([DIRECT]).await
 }
 
+pub(super) async fn a_cluster_beside_another_network_keeps_every_promise_under_faults() -> Result<()>
+{
+    check_all([POLICY_ONLY]).await
+}
+
 pub(super) async fn new_seeds_keep_every_promise_under_faults() -> Result<()> {
     let first = number(SEED).unwrap_or_else(|| rand::random::<u32>().into());
     let end = Instant::now() + Duration::from_secs(seconds());
@@ -69,8 +74,16 @@ pub(super) async fn every_pair_of_features_meets_within_a_few_seeds() -> Result<
 /// If this fails after a change of `draw`, choose other seeds.
 pub(super) async fn the_fixed_seeds_have_every_feature_and_every_fault() -> Result<()> {
     let (mut features, mut faults) = (BTreeSet::new(), std::collections::HashSet::new());
-    let named = [Feature::Encryption, Feature::Vxlan, Feature::Direct];
-    for (seed, feature) in [ENCRYPTED, VXLAN, DIRECT].into_iter().zip(named) {
+    let named = [
+        Feature::Encryption,
+        Feature::Vxlan,
+        Feature::Direct,
+        Feature::PolicyOnly,
+    ];
+    for (seed, feature) in [ENCRYPTED, VXLAN, DIRECT, POLICY_ONLY]
+        .into_iter()
+        .zip(named)
+    {
         let history = draw::history(seed);
         ensure!(history.settings.has(feature), "{seed} lacks {feature:?}");
         features.extend(history.pairs().into_iter().flatten());
@@ -184,6 +197,7 @@ const ENCRYPTED: u64 = 177;
 /// Its HTTP rules must allow some requests, and deny others.
 const VXLAN: u64 = 1051;
 const DIRECT: u64 = 862;
+const POLICY_ONLY: u64 = 3;
 const SEED: &str = "WEFT_SEED";
 /// The numbers of the steps to play, with commas, or `all`.
 const STEPS: &str = "WEFT_STEPS";

@@ -38,6 +38,7 @@ pub(super) struct Runtime {
 }
 
 /// A container. Its network namespace is removed when this value is dropped.
+#[derive(Debug)]
 pub(super) struct Container {
     pub id: String,
     pub netns: Netns,

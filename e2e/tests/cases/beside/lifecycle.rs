@@ -13,8 +13,9 @@ use weft_cni::netns::Netns;
 use weft_fabric::node::{Datapath, Node};
 use weft_fabric::patience::scaled;
 
-use super::network::{self, Pod, are_denied, install, other_file, reaches, runtime, sandbox};
+use super::network::{self, are_denied, install, other_file, reaches};
 use super::network::{proxy, service, service_manifest, uninstall};
+use super::pods::{Pod, runtime, sandbox};
 use super::{PODS, POLICIES};
 use crate::cases::inspect::{answers, eventually, expect_an_outage};
 use crate::cases::lab::{Lab, PATIENCE, sh, underlay};
@@ -123,7 +124,7 @@ fn limits() -> Value {
 fn limited_bytes(pod: &Pod) -> Result<[u64; 2]> {
     let script = format!(
         "for it in $(ip -br link | grep -o '^bwp[0-9a-f]*') {}; do tc -s qdisc show dev $it root | grep -o 'Sent [0-9]*'; done",
-        pod.veth()?
+        pod.veth()
     );
     let text = sh(pod.node.netns(), &script)?;
     let numbers = Vec::from_iter(text.split_whitespace().filter_map(|it| it.parse().ok()));
@@ -211,6 +212,10 @@ pub(in crate::cases) async fn installing_and_removing_keep_open_connections_and_
         // That table learns an open connection from the next packet of its client.
         if lab.fabric.datapath() != Datapath::Kernel {
             open.keep_alive()?;
+            // As the Open vSwitch pod does (`underlay.sh`).
+            for node in &nodes {
+                node.appctl("dpctl/ct-disable-tcp-seq-chk", &[]).await?;
+            }
             // Frames in the queue of a bandwidth limit fill the switch's socket.
             lab.expect("error sending Ethernet packet on weft");
         }
@@ -301,7 +306,10 @@ async fn refused(lab: &Lab, name: &str, wait_seconds: Option<u64>) -> Result<Str
             ),
         )
     };
-    let (before, container) = ((state_of(node)?, leases()?), sandbox(name)?);
+    let (before, container) = (
+        (state_of(node)?, leases()?),
+        sandbox(&format!("shop/{name}"), &format!("uid-{name}"))?,
+    );
     let mut runtime = runtime(node, &limits())?;
     if let Some(seconds) = wait_seconds {
         runtime.network["plugins"][0]["wait"] = seconds.into();
@@ -344,7 +352,7 @@ pub(in crate::cases) async fn the_plugin_follows_the_other_networks_file_and_a_f
         let checked = limited.check(&b.container, "eth0", &b.result).await?;
         let filters = format!(
             "for way in in e; do tc filter show dev {} ${{way}}gress; done",
-            b.veth()?
+            b.veth()
         );
         let filters = sh(node.netns(), &filters)?;
         checked.map_err(|error| anyhow!("CHECK: {error}\n{filters}"))?;
@@ -421,7 +429,7 @@ pub(in crate::cases) async fn the_plugin_follows_the_other_networks_file_and_a_f
 
         sh(
             node.netns(),
-            &format!("tc filter del dev {} egress", b.veth()?),
+            &format!("tc filter del dev {} egress", b.veth()),
         )?;
         let checked = limited.check(&b.container, "eth0", &b.result).await?;
         ensure!(

@@ -1,36 +1,25 @@
-//! Two nodes with another pod network, and rules like those of kube-proxy.
+//! Nodes with another pod network, and rules like those of kube-proxy.
 //!
-//! `n1` has the plugin `bridge`, as with Flannel, and `n2` has `ptp`. Both also run `portmap` and
-//! `bandwidth`. Node `nN` has the pods 10.244.N.0/24 and fd00:244:0:N::/64.
+//! `n2` has the plugin `ptp`. The others have `bridge`, as with Flannel. All also run `portmap` and
+//! `bandwidth`. The pods of each node have a part of weft's default networks.
 
 use std::fmt::Write as _;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::{fs, process::Stdio};
 
-use anyhow::{Context, Result, anyhow, ensure};
-use serde_json::{Value, json};
+use anyhow::{Result, ensure};
+use serde_json::json;
 use weft_cni::netns::Netns;
+use weft_fabric::fabric::{Fabric, FabricConfig};
 use weft_fabric::node::Node;
-use weft_fabric::patience::scaled;
+use weft_fabric::{patience::scaled, probe::Family};
 
 use crate::cases::host::weft_cni_command;
 use crate::cases::inspect::eventually;
-use crate::cases::lab::{self, Lab, PATIENCE, sh, underlay};
+use crate::cases::lab::{self, Lab, Mode, PATIENCE, sh, underlay};
 use crate::cases::programs::Setting;
-use crate::cases::runtime::{Container, Runtime};
-use crate::cases::witness::{self, Over, Witness};
-
-/// A pod in the namespace `shop`, with a witness on port 80.
-pub(super) struct Pod {
-    pub(super) container: Container,
-    pub(super) node: Arc<Node>,
-    pub(super) result: Value,
-    pub(super) addresses: [IpAddr; 2],
-    capabilities: Value,
-    _witness: Witness,
-}
+use crate::cases::witness::{self, Over};
 
 /// Runs a case. `pods` has the name and the node of each pod, whose label `app` is its name.
 pub(super) async fn run(
@@ -52,10 +41,13 @@ pub(super) async fn run(
     for (name, node) in pods {
         manifests += &manifest(name, *node, "");
     }
-    lab::run_as(Setting::Beside, 2, &(manifests + others), async |lab| {
-        for (number, node) in (1..).zip(lab.fabric.nodes()) {
-            route(node, number)?;
-        }
+    let config = FabricConfig {
+        nodes: 2,
+        ..FabricConfig::default()
+    };
+    let setting = (Setting::Whole, Mode::BesideByHand);
+    lab::run_in(setting, config, &(manifests + others), async |lab| {
+        create(&lab.fabric)?;
         case(lab).await?;
         for node in lab.fabric.nodes() {
             uninstall(node).await?;
@@ -69,7 +61,8 @@ pub(super) async fn run(
 pub(super) fn manifest(name: &str, node: u8, status: &str) -> String {
     format!(
         "---\n{{apiVersion: v1, kind: Pod, metadata: {{name: {name}, namespace: shop, uid: uid-{name}, \
-         labels: {{app: {name}}}}}, spec: {{nodeName: n{node}}}, status: {{{status}}}}}\n"
+         labels: {{app: {name}}}}}, spec: {{nodeName: n{node}, containers: [{{name: c, \
+         ports: [{{containerPort: 80}}, {{containerPort: 80, protocol: UDP}}]}}]}}, status: {{{status}}}}}\n"
     )
 }
 
@@ -90,49 +83,80 @@ pub(super) fn service(number: u8) -> [IpAddr; 2] {
 
 /// Returns the addresses of a node's host towards its pods.
 pub(super) fn gateway(node: u8) -> [IpAddr; 2] {
-    let ipv6 = [0xfd00, 0x244, 0, node.into(), 0, 0, 0, 1];
-    [[10, 244, node, 1].into(), ipv6.into()]
+    with_ipv6([10, 128, node - 1, 1].into())
+}
+
+/// Returns an address of the pods' network, and the IPv6 address that is assigned with it.
+pub(super) fn with_ipv6(ipv4: Ipv4Addr) -> [IpAddr; 2] {
+    let [.., subnet, host] = ipv4.octets().map(u16::from);
+    let ipv6 = [0xfd77, 0x6566, 0x7400, 0, subnet + 1, 0, 0, host];
+    [ipv4.into(), ipv6.into()]
 }
 
 fn networks(node: u8) -> [String; 2] {
     [
-        format!("10.244.{node}.0/24"),
-        format!("fd00:244:0:{node}::/64"),
+        format!("10.128.{}.0/24", node - 1),
+        format!("fd77:6566:7400:0:{node}::/80"),
     ]
 }
 
-/// Installs the other network on a node.
-fn route(node: &Node, number: u8) -> Result<()> {
-    let ([pods4, pods6], [via4, via6]) = (networks(3 - number), underlay(3 - number));
+/// Installs the other network on all nodes.
+pub(super) fn create(fabric: &Fabric) -> Result<()> {
+    for (number, node) in (1..).zip(fabric.nodes()) {
+        let others = (1..).take(fabric.nodes().len()).filter(|it| *it != number);
+        let others = others.flat_map(|it| networks(it).into_iter().zip(underlay(it)));
+        // A host needs a route to Services before it translates their addresses.
+        let services = ["10.96.0.0/16", "fd77:6566:7400:3::/112"].map(str::to_owned);
+        let routes = others.chain(services.into_iter().zip(underlay(NOBODY)));
+        let routes = routes.map(|(to, via)| format!("ip route add {to} via {via}\n"));
+        route(node, &String::from_iter(routes))?;
+    }
+    configure(fabric, &Family::ALL)
+}
+
+fn route(node: &Node, routes: &str) -> Result<()> {
     sh(
         node.netns(),
         &format!(
             "cd /proc/sys/net
              for it in ipv4/ip_forward ipv6/conf/all/forwarding ipv4/conf/all/rp_filter; do echo 1 >$it; done
              echo 0 >ipv6/conf/default/accept_dad
-             ip route add {pods4} via {via4}; ip route add {pods6} via {via6}
-             ip route add 10.96.0.0/16 via {via4}; ip route add fd77:6566:7400:3::/112 via {via6}
+             {routes}
              nft -f - <<END\n{KUBE_PROXY}\nEND"
         ),
     )?;
+    fs::create_dir_all(node.directory().join("cni/net.d"))?;
+    Ok(fs::create_dir_all(results(node))?)
+}
+
+/// Writes the other network's file on all nodes. New pods get addresses of these families.
+pub(in crate::cases) fn configure(fabric: &Fabric, families: &[Family]) -> Result<()> {
+    let mut nodes = (1..).zip(fabric.nodes());
+    nodes.try_for_each(|(number, node)| write_file(node, number, families))
+}
+
+fn write_file(node: &Node, number: u8, families: &[Family]) -> Result<()> {
     let main = match number {
-        1 => json!({"type": "bridge", "bridge": "cni0", "isGateway": true, "hairpinMode": true}),
-        _ => json!({"type": "ptp"}),
+        ROUTED => json!({"type": "ptp"}),
+        _ => json!({"type": "bridge", "bridge": BRIDGE, "isGateway": true, "hairpinMode": true}),
+    };
+    let served = |both: [_; 2]| {
+        let both = Family::ALL.into_iter().zip(both);
+        Vec::from_iter(both.filter(|it| families.contains(&it.0)).map(|it| it.1))
     };
     let mut plugins = json!([
         main,
         {"type": "portmap", "capabilities": {"portMappings": true}},
         {"type": "bandwidth", "capabilities": {"bandwidth": true}},
     ]);
+    plugins[0]["capabilities"] = json!({"ips": true});
     plugins[0]["ipam"] = json!({
         "type": "host-local",
         "dataDir": node.directory().join("ipam"),
-        "ranges": networks(number).map(|it| [json!({"subnet": it})]),
-        "routes": [{"dst": "0.0.0.0/0"}, {"dst": "::/0"}],
+        "ranges": served(networks(number).map(|it| json!([{"subnet": it}]))),
+        "routes": served(["0.0.0.0/0", "::/0"].map(|it| json!({"dst": it}))),
     });
     let network = json!({"cniVersion": "1.0.0", "name": "other", "plugins": plugins});
-    fs::create_dir_all(node.directory().join("cni/net.d"))?;
-    fs::create_dir_all(results(node))?;
     Ok(fs::write(other_file(node), network.to_string())?)
 }
 
@@ -140,7 +164,7 @@ pub(super) fn other_file(node: &Node) -> PathBuf {
     node.directory().join("cni/net.d/10-other.conflist")
 }
 
-fn results(node: &Node) -> PathBuf {
+pub(super) fn results(node: &Node) -> PathBuf {
     node.directory().join("cni/results")
 }
 
@@ -178,7 +202,11 @@ pub(super) async fn outside(lab: &Lab) -> Result<Netns> {
 
 /// Sets weft up on all nodes.
 pub(super) async fn install(lab: &Lab) -> Result<()> {
-    let each = lab.fabric.nodes().iter().map(|node| async {
+    set_up(&lab.fabric).await
+}
+
+pub(super) async fn set_up(fabric: &Fabric) -> Result<()> {
+    let each = fabric.nodes().iter().map(|node| async {
         let words = [
             format!("--node={}", node.name()),
             format!("--encap-ip={}", node.encapsulation()),
@@ -204,101 +232,6 @@ async fn weft_cni(node: &Node, words: &[&str]) -> Result<()> {
     let is_clean = output.status.success() && !log.contains("WARN");
     ensure!(is_clean, "weft-cni {words:?} on {}: {log}", node.name());
     Ok(())
-}
-
-/// Returns a runtime with the node's first network by name.
-pub(super) fn runtime(node: &Arc<Node>, capabilities: &Value) -> Result<Runtime> {
-    let files = fs::read_dir(node.directory().join("cni/net.d"))?;
-    let first = files
-        .flatten()
-        .map(|it| it.path())
-        .min()
-        .context("no network")?;
-    let mut runtime = Runtime::new(node);
-    runtime.network = serde_json::from_slice(&fs::read(first)?)?;
-    let plugin = &mut runtime.network["plugins"][0];
-    if plugin["type"] == "weft-cni" {
-        plugin["logFile"] = json!(node.directory().join("weft-cni.log"));
-        plugin["wait"] = scaled(PATIENCE).as_secs().into();
-    }
-    runtime.capabilities = capabilities.clone();
-    Ok(runtime)
-}
-
-impl Pod {
-    pub(super) async fn start(lab: &Lab, name: &str, node: u8) -> Result<Pod> {
-        Pod::start_with(lab, name, node, json!({})).await
-    }
-
-    pub(super) async fn start_with(
-        lab: &Lab,
-        name: &str,
-        node: u8,
-        capabilities: Value,
-    ) -> Result<Pod> {
-        let node = Arc::clone(&lab.fabric.nodes()[usize::from(node) - 1]);
-        let container = sandbox(name)?;
-        let result = runtime(&node, &capabilities)?
-            .add(&container, "eth0")
-            .await?;
-        let result = result.map_err(|error| anyhow!("ADD of {name}: {error}"))?;
-        let arguments = container
-            .arguments
-            .split(';')
-            .filter_map(|it| it.split_once('='));
-        let cached = json!({
-            "kind": "cniCacheV1", "containerId": container.id, "ifName": "eth0",
-            "networkName": "other", "cniArgs": Vec::from_iter(arguments), "result": result,
-        });
-        fs::write(results(&node).join(&container.id), cached.to_string())?;
-        let address = |at: usize| {
-            let text = result["ips"][at]["address"]
-                .as_str()
-                .context("an address")?;
-            anyhow::Ok(text.parse::<ipnet::IpNet>()?.addr())
-        };
-        Ok(Pod {
-            addresses: [address(0)?, address(1)?],
-            _witness: Witness::start(&container.netns, name, 80)?,
-            container,
-            node,
-            result,
-            capabilities,
-        })
-    }
-
-    pub(super) fn netns(&self) -> &Netns {
-        &self.container.netns
-    }
-
-    /// Returns the name of the node's end of its veth pair.
-    pub(super) fn veth(&self) -> Result<&str> {
-        let interfaces = self.result["interfaces"].as_array().into_iter().flatten();
-        let mut names = interfaces.filter_map(|it| it["name"].as_str());
-        names.find(|it| it.starts_with("veth")).context("a veth")
-    }
-
-    pub(super) async fn stop(self) -> Result<()> {
-        let runtime = runtime(&self.node, &self.capabilities)?;
-        let answer = runtime
-            .del(&self.container, "eth0", Some(&self.result))
-            .await?;
-        answer.map_err(|error| anyhow!("DEL of {}: {error}", self.container.id))?;
-        Ok(fs::remove_file(
-            results(&self.node).join(&self.container.id),
-        )?)
-    }
-}
-
-/// Creates a new sandbox of a pod.
-pub(super) fn sandbox(name: &str) -> Result<Container> {
-    let id = format!("{name}-{}", &uuid::Uuid::new_v4().simple().to_string()[..8]);
-    let container = Container::of_pod(&id, &format!("shop/{name}"), &format!("uid-{name}"))?;
-    sh(
-        &container.netns,
-        "ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad",
-    )?;
-    Ok(container)
 }
 
 /// Waits until the witness `name` answers in both families, over TCP and UDP. `sources` are the
@@ -344,6 +277,12 @@ pub(super) async fn are_denied(ways: &[(&Netns, [IpAddr; 2], u16)]) -> Result<()
     futures::future::try_join_all(attempts).await.map(drop)
 }
 
+/// Number of the node with the plugin `ptp`.
+pub(in crate::cases) const ROUTED: u8 = 2;
+/// The bridge of the other nodes.
+pub(in crate::cases) const BRIDGE: &str = "cni0";
+/// Number of an address on the underlay that no machine has.
+const NOBODY: u8 = 250;
 const KUBE_PROXY: &str = "table inet kube-proxy {
     chain services { }
     chain prerouting { type nat hook prerouting priority dstnat; jump services; }
@@ -352,7 +291,7 @@ const KUBE_PROXY: &str = "table inet kube-proxy {
     chain postrouting {
         type nat hook postrouting priority srcnat
         meta mark & 0x4000 != 0 masquerade fully-random
-        ip saddr 10.244.0.0/16 ip daddr != { 10.244.0.0/16, 224.0.0.0/4 } masquerade fully-random
-        ip6 saddr fd00:244::/56 ip6 daddr != { fd00:244::/56, fe80::/10, ff00::/8 } masquerade fully-random
+        ip saddr 10.128.0.0/14 ip daddr != { 10.128.0.0/14, 224.0.0.0/4 } masquerade fully-random
+        ip6 saddr fd77:6566:7400::/64 ip6 daddr != { fd77:6566:7400::/64, fe80::/10, ff00::/8 } masquerade fully-random
     }
 }";

@@ -22,6 +22,7 @@ use super::features::{Feature, Features};
 use super::history::Fault;
 use super::probes::Probes;
 use crate::cases::attach::run_ip;
+use crate::cases::beside::network::{self, BRIDGE};
 use crate::cases::lab::{Lab, underlay};
 use crate::cases::programs::Role;
 use crate::cases::witness::Witness;
@@ -45,13 +46,23 @@ impl Cluster {
         }
         configure(lab, settings).await?;
         for (number, node) in NODES.into_iter().zip(lab.fabric.nodes()) {
-            let mut own = Vec::new();
-            for family in settings.families() {
-                own.push(join(lab, node, family).await?);
+            let (mut own, mut interfaces) = (Vec::new(), vec!["weft0"]);
+            if !settings.has(Feature::PolicyOnly) {
+                for family in settings.families() {
+                    own.push(join(lab, node, family).await?);
+                }
+            } else if number == network::ROUTED {
+                // A tap on this host would see the replies of its pods before the switch does.
+                continue;
+            } else {
+                run_ip(
+                    node.netns(),
+                    &["link", "add", BRIDGE, "up", "type", "bridge"],
+                )?;
+                own = settings.of(underlay(number));
+                interfaces = vec![BRIDGE, "eth0"];
             }
-            probes
-                .lock()
-                .add_machine(&host(number), node.netns(), "weft0", own)?;
+            (probes.lock()).add_machine(&host(number), node.netns(), &interfaces, own)?;
         }
         let mut daemons = Vec::new();
         if settings.has(Feature::Encryption) {
@@ -119,21 +130,31 @@ async fn configure(lab: &mut Lab, settings: &Features) -> Result<()> {
     };
     lab.programs.set_controller_options(&[
         "--hosts",
-        "--nb-db=/run/weft/nb.db",
-        "--watch-interval=1000",
-        &requests::rules_option(),
         &format!(
             "--probe-interval={}",
             scaled(Duration::from_secs(1)).as_secs().max(3)
         ),
-        &format!("--encapsulation={kind}"),
         &format!("--connections={record}"),
         &option("cluster-cidr", &[POD_NETWORKS]),
-        &option("join-cidr", &[JOIN_NETWORKS]),
         &option("service-cidr", &[SERVICE_NETWORKS]),
         &option("external-cidr", &[EXTERNAL_NETWORKS]),
-        &option("load-balancer-pool", &[POOL]),
     ]);
+    if settings.has(Feature::PolicyOnly) {
+        // For HTTP rules, and for the annotations of tenants.
+        lab.expect("needs mode: full");
+        network::configure(&lab.fabric, &settings.families())?;
+        return lab.restart_weft();
+    }
+    for option in [
+        "--nb-db=/run/weft/nb.db",
+        "--watch-interval=1000",
+        &requests::rules_option(),
+        &format!("--encapsulation={kind}"),
+        &option("join-cidr", &[JOIN_NETWORKS]),
+        &option("load-balancer-pool", &[POOL]),
+    ] {
+        lab.programs.add_controller_option(option);
+    }
     lab.restart_weft()?;
     let networks = [
         option("cluster-cidr", &[POD_NETWORKS]),
@@ -175,7 +196,7 @@ async fn add_outside(
         .flat_map(|it| settings.of(underlay(it.1)));
     probes
         .lock()
-        .add_machine(OUTSIDE, &netns, "eth0", own.collect())?;
+        .add_machine(OUTSIDE, &netns, &["eth0"], own.collect())?;
     let (transport, port) = (Transport::Tcp, 80);
     Ok((
         Responder::start(&netns, OUTSIDE, &[ContainerPort { transport, port }])?,

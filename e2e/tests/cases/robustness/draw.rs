@@ -15,12 +15,17 @@ use crate::cases::random_policies;
 pub(super) fn history(seed: u64) -> History {
     let mut draw = Draw {
         random: StdRng::seed_from_u64(seed),
+        is_policy_only: seed % 5 == 3,
         features: Features::default(),
         state: State::default(),
         steps: Vec::new(),
     };
     let settings = draw.settings();
-    draw.features = Features(draw.some(&Feature::of_objects()).into_iter().collect());
+    draw.features = Features(
+        draw.some(&draw.served(&Feature::of_objects()))
+            .into_iter()
+            .collect(),
+    );
     draw.first_objects();
     for _ in 0..ROUNDS {
         draw.steps.push(Step::Settle);
@@ -44,6 +49,7 @@ pub(super) fn faults(node: u8) -> [Fault; 6] {
 
 struct Draw {
     random: StdRng,
+    is_policy_only: bool,
     /// The features that objects may use.
     features: Features,
     state: State,
@@ -57,7 +63,14 @@ impl Draw {
         let mut all = self.some(&Feature::OPTIONS);
         all.retain(|it| *it != Feature::Encryption || encapsulation == Feature::Geneve);
         all.extend([encapsulation, self.one(&Feature::FAMILIES)]);
-        Features(all.into_iter().collect())
+        all.extend(self.is_policy_only.then_some(Feature::PolicyOnly));
+        Features(self.served(&all).into_iter().collect())
+    }
+
+    /// Returns those of some features that the mode has.
+    fn served(&self, all: &[Feature]) -> Vec<Feature> {
+        let is_served = |it: &Feature| !self.is_policy_only || !Feature::OF_FULL_MODE.contains(it);
+        all.iter().copied().filter(is_served).collect()
     }
 
     fn first_objects(&mut self) {
@@ -144,7 +157,9 @@ impl Draw {
                 self.change(Change::Policies(feature, Some(policies)));
             }
             Feature::Http => {
-                self.put_replicas();
+                if !self.is_policy_only {
+                    self.put_replicas();
+                }
                 let policies = self.policies(feature);
                 self.change(Change::Policies(feature, Some(policies)));
             }
@@ -159,7 +174,7 @@ impl Draw {
             Feature::Tenants => self.put_service(5, Feature::ClusterIp, &TENANTS[..1]),
             // A traffic policy has no object, so a Service changes its type instead.
             _ => {
-                let kind = self.one(&Feature::SERVICES);
+                let kind = self.one(&self.served(&Feature::SERVICES));
                 self.put_service(1, kind, &NAMESPACES);
             }
         }

@@ -12,6 +12,8 @@ pub(super) enum Feature {
     Geneve,
     Vxlan,
     Direct,
+    /// Another network carries the packets.
+    PolicyOnly,
     Encryption,
     Record,
     Tenants,
@@ -37,7 +39,7 @@ pub(super) enum Feature {
 impl Feature {
     /// A cluster has one of these.
     pub(super) const FAMILIES: [Self; 3] = [Self::Ipv4, Self::Ipv6, Self::DualStack];
-    /// A cluster has one of these.
+    /// A cluster in the full mode has one of these.
     pub(super) const ENCAPSULATIONS: [Self; 3] = [Self::Geneve, Self::Vxlan, Self::Direct];
     /// Settings that are on or off.
     pub(super) const OPTIONS: [Self; 2] = [Self::Encryption, Self::Record];
@@ -64,6 +66,19 @@ impl Feature {
         Self::Http,
     ];
 
+    /// These need the full mode, or kube-proxy serves them.
+    pub(super) const OF_FULL_MODE: [Self; 9] = [
+        Self::Geneve,
+        Self::Vxlan,
+        Self::Direct,
+        Self::Encryption,
+        Self::Tenants,
+        Self::NodePort,
+        Self::LoadBalancer,
+        Self::ExternalLocal,
+        Self::EgressIp,
+    ];
+
     /// Returns the features that come and go with objects.
     pub(super) fn of_objects() -> Vec<Self> {
         [&Self::POLICIES[..], &Self::SERVICES, &Self::OTHERS].concat()
@@ -71,7 +86,8 @@ impl Feature {
 
     pub(super) fn all() -> impl Iterator<Item = Self> {
         let settings = [&Self::FAMILIES[..], &Self::ENCAPSULATIONS, &Self::OPTIONS];
-        settings.concat().into_iter().chain(Self::of_objects())
+        let settings = settings.concat().into_iter().chain([Self::PolicyOnly]);
+        settings.chain(Self::of_objects())
     }
 }
 
@@ -111,7 +127,11 @@ pub(super) fn all_pairs() -> Pairs {
         Feature::ENCAPSULATIONS,
         only_geneve_is_encrypted,
     ];
-    let all = Features(Feature::all().collect()).pairs();
+    let mut all = Features(Feature::all().collect()).pairs();
+    all.retain(|pair| {
+        !pair.contains(&Feature::PolicyOnly)
+            || !pair.iter().any(|it| Feature::OF_FULL_MODE.contains(it))
+    });
     exclusive
         .into_iter()
         .fold(all, |all, it| &all - &Features(it.into()).pairs())

@@ -80,6 +80,39 @@ pub(super) fn may_arrive(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> 
     })
 }
 
+/// Like [`may_arrive`], beside another pod network. There, a node may know a policy before the
+/// address of a new pod on another node.
+pub(super) fn may_arrive_early(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> bool {
+    let ends = [&way.from, &arrival.at];
+    let node = |name| models.iter().find_map(|it| it.node_of(name));
+    if node(ends[0]) == node(ends[1]) {
+        return false;
+    }
+    let without = |name: &String| {
+        let states = models.iter().map(|it| {
+            let mut state = it.state.clone();
+            state
+                .pods
+                .retain(|it, _| it != name || models[0].state.pods.contains_key(it));
+            state
+        });
+        Vec::from_iter(states)
+    };
+    let (of_receiver, of_sender) = (without(ends[0]), without(ends[1]));
+    let directory = models[0].directory;
+    let [firsts, lasts] = [&of_sender, &of_receiver]
+        .map(|all| Vec::from_iter(all.iter().map(|it| Model::new(it, directory))));
+    let forwarded = firsts.iter().chain(models).flat_map(|first| {
+        let nodes = first.entries(way).into_iter();
+        nodes.flat_map(move |node| first.forward(way, node))
+    });
+    let mut received = forwarded.flat_map(|packet| {
+        let lasts = lasts.iter().chain(models);
+        lasts.flat_map(move |last| last.receive(way, packet, &[]))
+    });
+    received.any(|(at, packet)| packet.arrival(at) == *arrival)
+}
+
 impl<'a> Model<'a> {
     pub(super) fn new(state: &'a State, directory: &'a Directory) -> Model<'a> {
         let policies = Vec::from_iter(state.policies.values().flatten().cloned());
@@ -319,7 +352,9 @@ impl<'a> Model<'a> {
         let entity = match is_in(POD_NETWORKS) || is_in(TENANT_NETWORKS) {
             true => Some("reserved:unknown"),
             false => {
-                (is_in(JOIN_NETWORKS) && way.from != OUTSIDE).then_some("reserved:remote-node")
+                let is_node = NODES.into_iter().any(|it| underlay(it).contains(&address));
+                let is_host = is_node || is_in(JOIN_NETWORKS);
+                (is_host && way.from != OUTSIDE).then_some("reserved:remote-node")
             }
         };
         let other = || Subject {

@@ -21,7 +21,7 @@ use super::ways::Arrival;
 use super::{manifests, promises};
 use crate::cases::domain_names::{must_resolve, record};
 use crate::cases::inspect::eventually;
-use crate::cases::lab::{self, Lab, PATIENCE, tell, underlay};
+use crate::cases::lab::{self, Lab, Mode, PATIENCE, tell, underlay};
 use crate::cases::policy_model::{forget_cached_flows, marker, text};
 use crate::cases::programs::Setting;
 use crate::cases::{encapsulation, encryption, policies, requests};
@@ -40,8 +40,13 @@ pub(super) async fn play(history: &History) -> Result<Requests> {
         is_underlay_ipv6: settings.has(Feature::Ipv6),
         ..FabricConfig::default()
     };
-    lab::run_all(Setting::Remote, config, "", async |lab| {
+    let mode = match settings.has(Feature::PolicyOnly) {
+        true => Mode::Beside,
+        false => Mode::Full,
+    };
+    lab::run_in((Setting::Remote, mode), config, "", async |lab| {
         let (probes, mut prober) = (Probes::default(), JoinSet::new());
+        probes.lock().is_policy_only = mode == Mode::Beside;
         let cluster = Cluster::start(lab, settings, &probes).await?;
         prober.spawn(probes.clone().run(lab.kubelet.pods()));
         let mut player = Player {
@@ -226,7 +231,10 @@ impl Player<'_> {
         if self.settings.has(Feature::Encryption) {
             encryption::switch(self.lab, false).await?;
         }
-        encapsulation::uninstall(self.lab).await
+        if !self.settings.has(Feature::PolicyOnly) {
+            encapsulation::uninstall(self.lab).await?;
+        }
+        Ok(())
     }
 }
 

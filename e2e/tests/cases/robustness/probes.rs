@@ -21,7 +21,7 @@ use weft_fabric::pod::Pod;
 use weft_fabric::probe::{Family, Probe};
 use weft_fabric::tap::{Direction, Tap};
 
-use super::addresses::{OUTSIDE, SYSTEM, namespace_of, tenant_of};
+use super::addresses::{OUTSIDE, SERVICE_PORT, SYSTEM, namespace_of, tenant_of};
 use super::features::Feature;
 use super::ways::{self, Addresses, Arrival, Directory, Way};
 use crate::cases::encryption::is_plain_tunnel;
@@ -49,6 +49,8 @@ pub(super) struct Prober {
     /// Taps that must see no plain tunnel packet.
     pub uplinks: Vec<Tap>,
     pub plain_packet: Option<Vec<u8>>,
+    /// True if kube-proxy would serve the Services of hosts and of the outside machine.
+    pub is_policy_only: bool,
     /// Services stay after their removal, because their addresses must then lead nowhere.
     services: BTreeSet<(u8, Feature)>,
     ends: BTreeMap<String, End>,
@@ -112,14 +114,14 @@ impl Prober {
         &mut self,
         name: &str,
         netns: &Netns,
-        interface: &str,
+        interfaces: &[&str],
         own: Vec<IpAddr>,
     ) -> Result<()> {
         let shown = own.clone();
         self.directory
             .insert(name.to_owned(), Addresses { own, shown });
         self.ends
-            .insert(name.to_owned(), End::open(netns, &[interface])?);
+            .insert(name.to_owned(), End::open(netns, interfaces)?);
         Ok(())
     }
 
@@ -162,6 +164,11 @@ impl Prober {
     pub(super) fn ways(&self) -> BTreeSet<Way> {
         let ends = Vec::from_iter(self.ends.keys());
         let mut all = ways::all(&self.directory, &ends, &self.services);
+        if self.is_policy_only {
+            let is_of_service = |way: &Way| way.probe.port() == Some(SERVICE_PORT);
+            all.retain(|it| self.ends[&it.from].is_pod || !is_of_service(it));
+            all.retain(|it| it.from != OUTSIDE);
+        }
         all.extend((&all & &self.proxied).iter().flat_map(Way::requests));
         all
     }

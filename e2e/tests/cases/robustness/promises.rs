@@ -10,7 +10,7 @@ use weft_inspect::query::{Name, Packet, Trace};
 use weft_inspect::{Answer, Exit, Query, Snapshot};
 
 use super::addresses::{OUTSIDE, SERVICE_PORT, egress_ips, outside_ips};
-use super::model::{Model, may_arrive};
+use super::model::{Model, may_arrive, may_arrive_early};
 use super::probes::{Probes, TICK};
 use super::ways::{Arrival, Way};
 
@@ -24,9 +24,12 @@ pub(super) fn broken_in(output: &str) -> Option<&'static str> {
 /// Judges all arrivals since the last call. `models` has one for each state of the history.
 pub(super) fn nothing_denied_has_arrived(probes: &Probes, models: &[Model<'_>]) -> Result<()> {
     let arrivals = std::mem::take(&mut probes.lock().arrivals);
+    let is_policy_only = probes.lock().is_policy_only;
     for (way, arrival, states) in arrivals {
+        let possible = &models[states.clone()];
         ensure!(
-            may_arrive(&models[states.clone()], &way, &arrival),
+            may_arrive(possible, &way, &arrival)
+                || is_policy_only && may_arrive_early(possible, &way, &arrival),
             "{DENIED}: {way}: {arrival:?}, in the states {states:?} of {}",
             models.len()
         );
@@ -150,6 +153,9 @@ async fn compare_trace(model: &Model<'_>, way: &Way, node: u8) -> Result<()> {
     }
     let paths = snapshot.trace.with_context(|| text.clone())?.paths;
     let receivers = BTreeSet::from_iter(paths.iter().filter_map(|path| {
+        if path.result.starts_with("left for the other network") {
+            return is_outward.then(|| OUTSIDE.to_owned());
+        }
         let port = path
             .result
             .strip_prefix("delivered to ")?

@@ -46,6 +46,11 @@ pub(crate) fn an_installation_restarts_no_pod_and_fails_no_request(
         Ok(())
     })?;
     cluster.kubectl(&format!("taint node {node} other-"))?;
+    let windows = cluster.kubectl(
+        "exec -n weft-system daemonset/openvswitch -c ovs-vswitchd -- \
+         ovs-appctl -t /run/openvswitch/ovs-vswitchd.ctl dpctl/ct-get-tcp-seq-chk",
+    )?;
+    ensure!(windows.contains("disabled"), "{windows}");
     let reasons = cluster.kubectl("get nodes -o jsonpath={..conditions[*].reason}")?;
     ensure!(!reasons.contains("Weft"), "{reasons}");
     cluster
@@ -107,7 +112,7 @@ pub(crate) fn the_commands_show_a_covered_pod(cluster: &Cluster) -> Result<()> {
             "trace shop/p0 shop/p1 --probe tcp:8080",
             "other pod network",
         ),
-        ("pod -n shop p0", "shop/p0 is connected"),
+        ("pod -n shop p0", "shop/p0 is covered"),
         ("flows --pod shop/p0", "classify"),
         ("capture shop/p0 --seconds 1", "Captured"),
         ("doctor", "other pod network"),
