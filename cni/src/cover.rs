@@ -31,7 +31,7 @@ pub(crate) use self::filters::check_kernel;
 use crate::{
     Answer, Attach, Error,
     attach::{describe, ensure_port_with, ignore_copies, look_for_answer},
-    detach::remove_ports,
+    detach::{await_generation, remove_ports},
     error::{Awaited, link_failed},
     host_interface_name,
     link::{Link, Links, open_links, set_ipv6_setting},
@@ -195,7 +195,14 @@ async fn release_where(
     }
     // The ports first: ovs-vswitchd logs warnings about a port without a device.
     let is_released = |it: &Interface| released.iter().any(|pair| pair.port == it.name);
-    if let Err(error) = remove_ports(&mut LocalOvsdb::new(ovsdb, PATIENCE), is_released).await {
+    let removal = async {
+        let mut ovsdb = LocalOvsdb::new(ovsdb, PATIENCE);
+        remove_ports(&mut ovsdb, is_released).await?;
+        // The plugin of another pod may just have removed some of the rows.
+        let root = ovsdb.root().await?;
+        await_generation(&mut ovsdb, &root, root.next_cfg).await
+    };
+    if let Err(error) = removal.await {
         tracing::warn!(error = %error.with_causes(), "ports not removed; the next pod on this node removes them");
     }
     for pair in released {

@@ -128,6 +128,16 @@ pub(crate) async fn remove_ports(
         // The row of `Open_vSwitch` is gone: the database was recreated, without the ports.
         return Ok(ports);
     };
+    await_generation(ovsdb, &root, generation).await?;
+    Ok(ports)
+}
+
+/// Waits until `ovs-vswitchd` has applied the changes up to a value of `next_cfg`.
+pub(crate) async fn await_generation(
+    ovsdb: &mut LocalOvsdb,
+    root: &OpenVSwitch,
+    generation: i64,
+) -> Result<(), Error> {
     ovsdb
         .wait_for_row::<OpenVSwitch, _>(
             root.uuid(),
@@ -145,6 +155,5 @@ pub(crate) async fn remove_ports(
                 )
             },
         )
-        .await?;
-    Ok(ports)
+        .await
 }
