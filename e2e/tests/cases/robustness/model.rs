@@ -33,6 +33,8 @@ pub(super) struct Model<'a> {
     policies: Vec<Value>,
     /// The policies for a pod that has resolved all names: they have networks instead.
     resolved: Vec<Value>,
+    /// Only the rules that allow a connection without a filter. They isolate all pods.
+    unfiltered: Vec<Value>,
 }
 
 /// A packet that its first node has passed on.
@@ -85,7 +87,7 @@ pub(super) fn may_arrive(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> 
 pub(super) fn may_arrive_early(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> bool {
     let ends = [&way.from, &arrival.at];
     let node = |name| models.iter().find_map(|it| it.node_of(name));
-    if node(ends[0]) == node(ends[1]) {
+    if !models[0].state.is_policy_only || node(ends[0]) == node(ends[1]) {
         return false;
     }
     let without = |name: &String| {
@@ -118,11 +120,16 @@ impl<'a> Model<'a> {
         let policies = Vec::from_iter(state.policies.values().flatten().cloned());
         let mut resolved = policies.clone();
         resolved.iter_mut().for_each(resolve);
+        let mut unfiltered = policies.clone();
+        unfiltered.iter_mut().for_each(close_filters);
+        let spec = json!({"endpointSelector": {}, "ingress": [{}], "egress": [{}]});
+        unfiltered.push(json!({"kind": "CiliumClusterwideNetworkPolicy", "spec": spec}));
         Model {
             state,
             directory,
             policies,
             resolved,
+            unfiltered,
         }
     }
 
@@ -266,7 +273,7 @@ impl<'a> Model<'a> {
         } else {
             &self.policies
         };
-        let [verdict, _] = verdicts(policies, &from, &to, packet.probe, way.to.is_ipv4());
+        let [verdict, _] = self.verdicts(policies, [&from, &to], packet);
         let packet = self.apply(way, packet, ("egress", &verdict))?;
         if !self.directory[OUTSIDE].own.contains(&packet.to) {
             return Some(packet);
@@ -301,7 +308,7 @@ impl<'a> Model<'a> {
         let unknown = unknown.map(|it| self.subject(&way.from, it));
         let to = self.subject(name, pod);
         let accept = |from: Subject| {
-            let [_, verdict] = verdicts(&self.policies, &from, &to, packet.probe, way.to.is_ipv4());
+            let [_, verdict] = self.verdicts(&self.policies, [&from, &to], packet);
             Some((
                 name.as_str(),
                 self.apply(way, packet, ("ingress", &verdict))?,
@@ -309,6 +316,24 @@ impl<'a> Model<'a> {
         };
         let senders = unknown.chain([self.subject_at(way, packet.source)]);
         senders.filter_map(accept).collect()
+    }
+
+    /// Returns the verdicts of egress and ingress. In the mode policy-only, an HTTP rule drops the
+    /// connections that no other rule allows.
+    fn verdicts(
+        &self,
+        policies: &[Value],
+        [from, to]: [&Subject; 2],
+        packet: Forwarded,
+    ) -> [Verdict; 2] {
+        let of = |policies| verdicts(policies, from, to, packet.probe, packet.to.is_ipv4());
+        let mut both = of(policies);
+        for (at, verdict) in both.iter_mut().enumerate() {
+            if self.state.is_policy_only && matches!(verdict, Verdict::Filtered(_)) {
+                *verdict = of(&self.unfiltered)[at].clone();
+            }
+        }
+        both
     }
 
     /// Applies the verdict of one direction. `None`: the packet is dropped, or ends at the proxy.
@@ -398,6 +423,18 @@ impl<'a> Model<'a> {
     fn node_of(&self, name: &str) -> Option<u8> {
         let of_pod = self.state.pods.get(name).map(|it| it.node);
         of_pod.or_else(|| NODES.into_iter().find(|it| host(*it) == name))
+    }
+}
+
+/// Gives each HTTP rule a port that no probe has.
+fn close_filters(value: &mut Value) {
+    if value["rules"]["http"][0].is_object() {
+        *value = json!({"ports": [{"port": "1", "protocol": "TCP"}]});
+    }
+    match value {
+        Value::Array(all) => all.iter_mut().for_each(close_filters),
+        Value::Object(all) => all.values_mut().for_each(close_filters),
+        _ => {}
     }
 }
 

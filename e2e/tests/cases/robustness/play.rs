@@ -108,7 +108,9 @@ struct Player<'a> {
 
 impl Player<'_> {
     async fn play(&mut self, history: &History) -> Result<()> {
-        self.write(State::default())?;
+        let mut first = State::default();
+        first.is_policy_only = self.settings.has(Feature::PolicyOnly);
+        self.write(first)?;
         for (before, step) in history.steps.values().chain([&Step::Settle]).enumerate() {
             let played = before + usize::from(!matches!(step, Step::Settle));
             self.take(step)

@@ -24,12 +24,10 @@ pub(super) fn broken_in(output: &str) -> Option<&'static str> {
 /// Judges all arrivals since the last call. `models` has one for each state of the history.
 pub(super) fn nothing_denied_has_arrived(probes: &Probes, models: &[Model<'_>]) -> Result<()> {
     let arrivals = std::mem::take(&mut probes.lock().arrivals);
-    let is_policy_only = probes.lock().is_policy_only;
     for (way, arrival, states) in arrivals {
         let possible = &models[states.clone()];
         ensure!(
-            may_arrive(possible, &way, &arrival)
-                || is_policy_only && may_arrive_early(possible, &way, &arrival),
+            may_arrive(possible, &way, &arrival) || may_arrive_early(possible, &way, &arrival),
             "{DENIED}: {way}: {arrival:?}, in the states {states:?} of {}",
             models.len()
         );

@@ -11,6 +11,7 @@ use super::features::Feature;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct State {
+    pub is_policy_only: bool,
     /// By `NAMESPACE/NAME`. A history uses no name for a second pod.
     pub pods: BTreeMap<String, Pod>,
     pub policies: BTreeMap<Feature, Vec<Value>>,
