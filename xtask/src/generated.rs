@@ -77,7 +77,9 @@ fn kinds() -> String {
             Vec::from_iter(api.versions.iter().map(version)).join(", "),
             if api.is_optional { "yes" } else { "no" }.to_owned(),
             match role {
-                Role::Enforced(_) if api.when == When::Announcing => {
+                Role::Enforced(_)
+                    if matches!(api.when, When::Announcing | When::AnnouncingOrRefusing) =>
+                {
                     "applies them, unless `announce` is `none`"
                 }
                 Role::Enforced(_) if api.when == When::Cilium(true) => {

@@ -48,6 +48,8 @@ pub enum When {
     Always,
     /// While weft announces addresses.
     Announcing,
+    /// The same, and in the mode policy-only, which refuses each object.
+    AnnouncingOrRefusing,
     /// While Cilium's policies are enforced (`true`), or only reported.
     Cilium(bool),
 }
@@ -109,6 +111,7 @@ impl Kind {
         match self.api.when {
             When::Always => true,
             When::Announcing => features.announces(),
+            When::AnnouncingOrRefusing => features.announces() || features.is_policy_only,
             When::Cilium(is_enforced) => features.enforces_cilium == is_enforced,
         }
     }
@@ -207,7 +210,7 @@ kinds! {
         Api { when: When::Announcing, ..optional("metallb.io", &["v1beta2"]) } => {
             BGPPeer "bgppeers" Namespaced;
         }
-        Api { when: When::Announcing, ..optional("k8s.ovn.org", &["v1"]) } => {
+        Api { when: When::AnnouncingOrRefusing, ..optional("k8s.ovn.org", &["v1"]) } => {
             EgressIP "egressips" Cluster;
         }
         Api { when: When::Cilium(true), ..optional("cilium.io", &["v2"]) } => {
