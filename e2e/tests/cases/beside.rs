@@ -18,7 +18,7 @@ pub(super) use self::lifecycle::*;
 use self::network::{are_denied, gateway, install, proxy, reaches, service, service_manifest};
 use self::pods::Pod;
 pub(super) use self::pods::Scheduler;
-use super::inspect::answers;
+use super::inspect::{answer_with, answers};
 use super::lab::{DIRECTORY, sh, underlay};
 use super::packet;
 use super::witness::{self, Over, Witness};
@@ -153,6 +153,18 @@ pub(super) async fn policies_hold_beside_a_bridge_and_a_routed_network() -> Resu
 
 async fn commands_show_where_weft_ends() -> Result<()> {
     let other = "other pod network";
+    for (command, status, part) in [
+        ("trace shop/a shop/b:80 --send", 0, "listens"),
+        ("trace shop/a shop/s5:80 --send --family ipv6", 0, "listens"),
+        ("trace shop/c shop/f:81 --send", 1, "listens"),
+        ("trace 10.128.0.1 shop/b:80", 1, "masquerades clients"),
+        ("trace shop/c 172.30.0.1:30002", 0, "kube-proxy passes"),
+    ] {
+        answers(command, status, &[part]).await?;
+    }
+    let command = ["connections", "--to", "shop/b", "--verdict", "denied"];
+    let denied = answer_with(&command, 0, &["outside"]).await?;
+    ensure!(!denied.contains("allowed now"), "{denied}");
     answers(
         "status",
         0,

@@ -90,6 +90,12 @@ impl<'a> Ends<'a, '_> {
         let sender = match from.text.parse() {
             Err(_) => Sender::Port(self.directory.find_port(from)?, None),
             Ok(address) => match (self.directory.port_with(address)?, self.host_with(address)) {
+                // Such a host lends its addresses to clients, and these are not exempt from policies.
+                (port, host)
+                    if self.directory.is_beside() && port.or(host).and_then(host_of).is_some() =>
+                {
+                    return Ok(Sender::Outside(address));
+                }
                 (Some(port), _) => Sender::Port(port, Some(address)),
                 (None, Some(host)) => Sender::Port(host, None),
                 (None, None) => return Ok(Sender::Outside(address)),
@@ -263,6 +269,9 @@ impl<'a> Ends<'a, '_> {
             };
             self.notes.push(format!("No pod has {client}. It counts as an outside client, and its packets for {at} reach {node}; --via names another node."));
         }
+        if directory.is_beside() {
+            self.note_other_network(client, (target.0, target.2));
+        }
         let held = self.snapshot.network.addresses.iter();
         let held = held.filter(|it| client.is_some() && it.address == target.0);
         for routed in held
@@ -298,6 +307,21 @@ impl<'a> Ends<'a, '_> {
             is_ping_by_default,
             client,
         })
+    }
+
+    /// Notes what the hosts of another pod network may do with a packet from or to their address.
+    fn note_other_network(&mut self, client: Option<IpAddr>, (target, port): (IpAddr, u16)) {
+        let node = |address| {
+            let port = self.directory.port_with(address).ok().flatten();
+            host_of(port.or(self.host_with(address))?).map(str::to_owned)
+        };
+        let (lender, receiver) = (client.and_then(node), node(target));
+        self.notes.extend(lender.map(|it| {
+            format!("The host of {it} masquerades clients with this address. For its own packets, name node/{it}.")
+        }));
+        if receiver.is_some() && (30_000..32_768).contains(&port) {
+            self.notes.push(format!("If {port} is a node port, kube-proxy passes the connection to an endpoint, whose policies may still deny it."));
+        }
     }
 
     /// Returns the packet of a client, if a node answers for its receiver on a physical network.

@@ -15,7 +15,8 @@ use weft_schema::{keys, service};
 
 use super::Unsent;
 use crate::directory::{
-    Directory, Named, addresses_of, balancer_title, ips_of, name_of, networks_of, socket_of,
+    Directory, Named, addresses_of, balancer_title, host_of, ips_of, name_of, networks_of,
+    socket_of,
 };
 use crate::query::Name;
 use crate::shared::Failure;
@@ -126,7 +127,11 @@ pub(super) fn first_packet(
     let (mac, source) = source.ok_or_else(|| no_address(&name))?;
     let first_hop = first_hop(directory, (from, switch), source, target)
         .ok_or_else(|| no_first_hop(directory, (from, switch), source, target))?;
-    Ok(opening((mac, source), first_hop, to))
+    let mut packet = opening((mac, source), first_hop, to);
+    if weft_schema::internal::cover::is_beside(from) && host_of(from).is_some() {
+        packet.set(Symbol::OriginHost, 1u8);
+    }
+    Ok(packet)
 }
 
 /// Returns the first packet of a connection.
@@ -172,6 +177,7 @@ pub(super) fn opening(
 
 /// Replaces the source address, for a client whose packet a host forwards.
 pub(super) fn set_source(packet: &mut Packet, client: IpAddr) {
+    packet.set(Symbol::OriginHost, 0u8);
     match client {
         IpAddr::V4(_) => packet.set(Symbol::Ip4Src, client),
         IpAddr::V6(_) => packet.set(Symbol::Ip6Src, client),

@@ -25,8 +25,8 @@ use super::Sending;
 use super::http::pass_proxy;
 use super::routing::{self, NextHop};
 use crate::directory::{
-    Directory, Named, balancer_name, balancer_title, host_of, ips_of, name_of, policy_of,
-    service_of, socket_of,
+    Directory, Named, addresses_of, balancer_name, balancer_title, host_of, ips_of, name_of,
+    policy_of, service_of, socket_of,
 };
 use crate::facts::{Hop, PathFacts};
 use crate::holders::Held;
@@ -401,7 +401,14 @@ impl<'a> Walk<'a> {
             .deliveries
             .iter()
             .filter(|it| &*it.port == port);
-        let mut probes = deliveries.filter_map(|it| SynProbe::like(&it.packet, ofport));
+        // Another pod network writes the receiver's MAC, which a trace does not follow.
+        let covered = self.directory.port(port).filter(|it| cover::is_beside(it));
+        let mac = covered.and_then(|it| Some(addresses_of(it).next()?.0));
+        let mut probes = deliveries.filter_map(|it| {
+            let mut packet = it.packet.clone();
+            mac.inspect(|mac| packet.set(Symbol::EthDst, *mac));
+            SynProbe::like(&packet, ofport)
+        });
         probes.find(|it| number.is_none_or(|number| it.port == number))
     }
 

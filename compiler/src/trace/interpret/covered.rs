@@ -11,7 +11,8 @@ use crate::pipeline::OTHER_NETWORK;
 use crate::punts::packet::{IP4, IP6};
 
 impl Run<'_> {
-    /// Sends a packet of the host that `port` stands for, or one that this host forwards.
+    /// Sends a packet of the host that `port` stands for, or one that this host forwards. Only
+    /// the first has `origin.host`, because a masqueraded one has the host's address too.
     pub(super) fn send_from_host(
         &mut self,
         at: &Place,
@@ -21,8 +22,9 @@ impl Run<'_> {
     ) {
         let source = address(packet, [Symbol::Ip4Src, Symbol::Ip6Src]);
         let sender = source.and_then(|it| self.network.covered_port(it));
+        let is_own = sender.is_some_and(|(_, sender)| *sender == *port)
+            && packet.get(Symbol::OriginHost) == 1;
         let mut packet = bare(packet);
-        let is_own = sender.is_some_and(|(_, sender)| *sender == *port);
         packet.set(Symbol::OriginHost, u8::from(is_own));
         self.cross(at, &packet, trace);
     }

@@ -112,6 +112,7 @@ pub(crate) fn the_commands_show_a_covered_pod(cluster: &Cluster) -> Result<()> {
             "trace shop/p0 shop/p1 --probe tcp:8080",
             "other pod network",
         ),
+        ("trace shop/p0 shop/p1:8080 --send", "listens"),
         ("pod -n shop p0", "shop/p0 is covered"),
         ("flows --pod shop/p0", "classify"),
         ("capture shop/p0 --seconds 1", "Captured"),
@@ -125,8 +126,16 @@ pub(crate) fn the_commands_show_a_covered_pod(cluster: &Cluster) -> Result<()> {
             Ok(())
         })?;
     }
-    Ok(())
+    let kind = Version::Current.tree().join("manifests/egressip-crd.yaml");
+    cluster.kubectl(&format!("apply -f {}", kind.display()))?;
+    eventually(|| cluster.apply(EGRESS_IP))?;
+    status_shows(cluster, "an EgressIP needs mode: full")?;
+    cluster.kubectl("delete egressips --all")?;
+    all_are_covered(cluster)
 }
+
+const EGRESS_IP: &str = "{apiVersion: k8s.ovn.org/v1, kind: EgressIP, metadata: {name: partners}, \
+    spec: {egressIPs: [192.0.2.10], namespaceSelector: {}}}";
 
 pub(crate) fn a_rebooted_node_starts_its_pods_with_their_policies(cluster: &Cluster) -> Result<()> {
     let [friend, stranger, guarded] = &shop::open(cluster)?.places[..] else {
