@@ -21,7 +21,7 @@ use crate::ovn::load;
 use crate::report::{Report, median};
 use crate::running::Running;
 
-/// Measures the network alone, then with policies at both ends, without and with the record.
+/// Measures the network alone, then with the detour, with policies at both ends, and with the record.
 pub(crate) async fn measure(weft: &Path, plugin: &Path, report: &mut Report) -> Result<()> {
     let config = FabricConfig {
         nodes: 2,
@@ -52,19 +52,24 @@ pub(crate) async fn measure(weft: &Path, plugin: &Path, report: &mut Report) -> 
         report.line(name, text)
     };
     line("without weft")?;
-    for (name, record) in [("policies", "off"), ("policies and record", "on")] {
+    let with_policy = format!("{PODS}{POLICY}");
+    for (name, manifests, record) in [
+        ("no policy", PODS, "off"),
+        ("policies", &with_policy, "off"),
+        ("policies and record", &with_policy, "on"),
+    ] {
         let record = format!("--connections={record}");
         let options = [
             "--mode=policy-only",
             "--cluster-cidr=10.244.0.0/16",
             &record,
         ];
-        let mut running = Running::start(weft, &fabric, MANIFESTS, &options, None)?;
+        let mut running = Running::start(weft, &fabric, manifests, &options, None)?;
         for node in fabric.nodes() {
             weft_cni(plugin, node, "setup")?;
         }
         let denied = client.run(|| load::exchange((SERVER, PORT + 1).into()))?;
-        ensure!(denied.is_err(), "the policy is not in force");
+        ensure!(denied.is_ok() == (manifests == PODS), "{name}: {denied:?}");
         line(name)?;
         for node in fabric.nodes() {
             weft_cni(plugin, node, "uninstall")?;
@@ -151,13 +156,14 @@ const TRACKING: &str = "add table ip other
 add chain ip other in { type nat hook prerouting priority -100; }
 add chain ip other out { type nat hook postrouting priority 100; }
 add rule ip other out ip saddr 10.244.0.0/16 ip daddr != 10.244.0.0/16 masquerade";
-const MANIFESTS: &str = "\
+const PODS: &str = "\
 {apiVersion: v1, kind: Namespace, metadata: {name: default}}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: p1, uid: p1}, spec: {nodeName: n1, containers: []}}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: p2, uid: p2}, spec: {nodeName: n2, containers: []}}
----
+";
+const POLICY: &str = "---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: both}

@@ -108,6 +108,7 @@ impl Node {
     /// # Errors
     /// If the database refuses the transaction.
     pub async fn set_policy_only(&self) -> Result<()> {
+        lock(&self.bridge.switch).lacks_host = true;
         self.database.set_policy_only().await
     }
 

@@ -50,11 +50,13 @@ pub struct Activity {
     /// Bytes of OpenFlow to controllers.
     pub sent_bytes: u64,
     /// True if a connection that may write has probed the host. weft probes it as soon as it has
-    /// read the switch and installed the missing flows.
+    /// read the switch and installed the missing flows. Without a host, the read counts.
     pub is_served: bool,
 }
 
 pub(crate) struct Switch {
+    /// True in the mode policy-only, where no host has a port.
+    pub(crate) lacks_host: bool,
     datapath_id: u64,
     tables: Tables,
     options: Vec<TlvMapping>,
@@ -105,6 +107,7 @@ enum Refusal {
 impl Switch {
     pub(crate) fn new(datapath_id: u64) -> Switch {
         Switch {
+            lacks_host: false,
             datapath_id,
             tables: Tables::default(),
             options: Vec::new(),
@@ -173,6 +176,7 @@ impl Switch {
             && std::mem::take(&mut peer.has_read)
             && !peer.has_probed
         {
+            peer.has_probed = self.lacks_host;
             peer.push(0, &Message::EchoRequest(Bytes::new()));
         }
     }
