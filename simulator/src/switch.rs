@@ -126,6 +126,7 @@ impl Switch {
     pub(crate) fn crash(&mut self) {
         *self = Switch {
             activity: self.activity,
+            lacks_host: self.lacks_host,
             ..Switch::new(self.datapath_id)
         };
     }
