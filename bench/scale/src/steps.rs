@@ -45,7 +45,7 @@ async fn start(cluster: &Cluster<'_>, column: &mut Column) -> Result<()> {
     cluster.progress.begin("start");
     let (before, after) = run_one_process(cluster).await?;
     let flows = after.nodes.iter().map(|node| node.flows).max();
-    let sent = after.total(|node| node.received_bytes);
+    let sent = after.total(|it| it.received_bytes) - before.total(|it| it.received_bytes);
     let figures = [
         (Figure::StartProcessor, after.processor_time.as_secs_f64()),
         (Figure::StartElapsed, (after.at - before.at).as_secs_f64()),
