@@ -21,7 +21,7 @@ use crate::ovn::load;
 use crate::report::{Report, median};
 use crate::running::Running;
 
-/// Measures the network alone, then with the detour, with policies at both ends, and with the record.
+/// Measures the network alone, with the detour, with policies at both ends, and with the record.
 pub(crate) async fn measure(weft: &Path, plugin: &Path, report: &mut Report) -> Result<()> {
     let config = FabricConfig {
         nodes: 2,

@@ -90,7 +90,7 @@ impl<'a> Ends<'a, '_> {
         let sender = match from.text.parse() {
             Err(_) => Sender::Port(self.directory.find_port(from)?, None),
             Ok(address) => match (self.directory.port_with(address)?, self.host_with(address)) {
-                // Such a host lends its addresses to clients, and these are not exempt from policies.
+                // Such a host lends its addresses to clients, which policies do not exempt.
                 (port, host)
                     if self.directory.is_beside() && port.or(host).and_then(host_of).is_some() =>
                 {
