@@ -23,6 +23,7 @@ use super::history::Fault;
 use super::probes::Probes;
 use crate::cases::attach::run_ip;
 use crate::cases::beside::network::{self, BRIDGE};
+use crate::cases::inspect::answers;
 use crate::cases::lab::{Lab, underlay};
 use crate::cases::programs::Role;
 use crate::cases::witness::Witness;
@@ -143,7 +144,10 @@ async fn configure(lab: &mut Lab, settings: &Features) -> Result<()> {
         // For HTTP rules, and for the annotations of tenants.
         lab.expect("needs mode: full");
         network::configure(&lab.fabric, &settings.families())?;
-        return lab.restart_weft();
+        lab.restart_weft()?;
+        // `ovn-nbctl` inserts a missing `NB_Global`, and must not do so together with northd.
+        answers("status", 0, &["3 nodes"]).await?;
+        return lab.nbctl("init").await.map(drop);
     }
     for option in [
         "--nb-db=/run/weft/nb.db",
