@@ -74,16 +74,8 @@ pub(super) async fn every_pair_of_features_meets_within_a_few_seeds() -> Result<
 /// If this fails after a change of `draw`, choose other seeds.
 pub(super) async fn the_fixed_seeds_have_every_feature_and_every_fault() -> Result<()> {
     let (mut features, mut faults) = (BTreeSet::new(), std::collections::HashSet::new());
-    let named = [
-        Feature::Encryption,
-        Feature::Vxlan,
-        Feature::Direct,
-        Feature::PolicyOnly,
-    ];
-    for (seed, feature) in [ENCRYPTED, VXLAN, DIRECT, POLICY_ONLY]
-        .into_iter()
-        .zip(named)
-    {
+    let named = [Feature::Encryption, Feature::Vxlan, Feature::Direct];
+    for (seed, feature) in [ENCRYPTED, VXLAN, DIRECT].into_iter().zip(named) {
         let history = draw::history(seed);
         ensure!(history.settings.has(feature), "{seed} lacks {feature:?}");
         features.extend(history.pairs().into_iter().flatten());
@@ -93,6 +85,10 @@ pub(super) async fn the_fixed_seeds_have_every_feature_and_every_fault() -> Resu
             }
         }
     }
+    // This seed does not count for the others, which have to cover the full mode alone.
+    let beside = draw::history(POLICY_ONLY).settings;
+    ensure!(beside.has(Feature::PolicyOnly), "only {beside:?}");
+    features.insert(Feature::PolicyOnly);
     ensure!(features == Feature::all().collect(), "only {features:?}");
     ensure!(faults.len() == draw::faults(1).len(), "only {faults:?}");
     Ok(())
