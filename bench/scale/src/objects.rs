@@ -230,6 +230,12 @@ pub(crate) fn allocated_address(pod: &Value) -> Option<String> {
     address.split('/').next().map(str::to_owned)
 }
 
+/// Returns the address that weft has stored from the report of a pod's node.
+pub(crate) fn reported_address(pod: &Value) -> Option<String> {
+    let report = pod["metadata"]["annotations"]["weft.dev/reported"].as_str()?;
+    report.split(' ').nth(3).map(str::to_owned)
+}
+
 pub(crate) fn pod_path(pod: &Pod) -> String {
     let namespace = namespace_name(pod.namespace);
     format!("/api/v1/namespaces/{namespace}/pods/{}", pod.name())

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde_json::Value;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 use weft_simulator::Behaviour;
@@ -71,7 +72,7 @@ pub(crate) async fn prepare(
         yield_now().await;
     }
     if workload.is_policy_only {
-        store_reports(cluster).await?;
+        store_reports(cluster, &pods).await?;
     }
     Ok(())
 }
@@ -79,16 +80,16 @@ pub(crate) async fn prepare(
 async fn allocate(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<Vec<String>> {
     cluster.progress.begin("weft allocates addresses");
     cluster.replicas.start(1)?;
-    let addresses = await_addresses(cluster, pods).await?;
+    let addresses = await_addresses(cluster, pods, objects::allocated_address).await?;
     await_host_addresses(cluster).await?;
     cluster.replicas.stop().await?;
     Ok(addresses)
 }
 
-async fn store_reports(cluster: &Cluster<'_>) -> Result<()> {
+async fn store_reports(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<()> {
     cluster.progress.begin("weft stores the reports of nodes");
     cluster.replicas.start(1)?;
-    cluster.await_served().await;
+    await_addresses(cluster, pods, objects::reported_address).await?;
     cluster.stop_replicas().await?;
     for node in &cluster.nodes {
         node.behave(Behaviour::Dead).await?;
@@ -110,8 +111,12 @@ async fn all<T>(
     requests.buffered(AT_A_TIME).try_collect().await
 }
 
-/// Returns the address of each pod. Fails if weft has stopped allocating addresses.
-async fn await_addresses(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<Vec<String>> {
+/// Returns the address that `read` finds in each pod. Fails if weft has stopped writing addresses.
+async fn await_addresses(
+    cluster: &Cluster<'_>,
+    pods: &[Pod],
+    read: fn(&Value) -> Option<String>,
+) -> Result<Vec<String>> {
     let mut addresses = vec![String::new(); pods.len()];
     let (mut waiting, mut advanced) = (Vec::from_iter(pods), Instant::now());
     while !waiting.is_empty() {
@@ -122,7 +127,7 @@ async fn await_addresses(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<Vec<Stri
             let mut address = None;
             if is_thorough || missing.is_empty() {
                 let object = cluster.api.get(&objects::pod_path(pod)).await?;
-                address = objects::allocated_address(&object);
+                address = read(&object);
             }
             match address {
                 Some(address) => addresses[pod.number] = address,
