@@ -485,7 +485,7 @@ macro_rules! table {
     relation StaticPrefixes(router: Uuid) -> IpNet;
     /// Prefixes of a router's static routes that discard packets. Longer prefixes take precedence.
     relation DiscardedPrefixes(router: Uuid) -> IpNet;
-    /// Ports of a switch on a node.
+    /// Ports of a switch on a node that its floods reach.
     relation PortsAt(switch: Uuid, node: NodeName) -> Uuid;
     /// Ports of a switch on a node that take unknown MACs.
     relation UnknownPortsAt(switch: Uuid, node: NodeName) -> Uuid;

@@ -350,7 +350,6 @@ priorities! {
         NO_ASKER            170 "defends a held address against a duplicate";
         HELD_ADDRESS        160 "answers ARP or ND that the host has passed on";
         NESTED_PORT         150 "finds a nested port by its VLAN, and packets to a covered port";
-        FLOODED             149 "ignores frames that another network floods to a covered port";
         WRONG_TUNNEL        140 "drops all tunnel packets on a node with another kind of tunnel";
         PROXY_REPORT        133 "sends the reports of a replica of the proxy to the controller";
         PROXY_ITSELF        132 "admits the packets that it sends from its own address";
@@ -359,6 +358,7 @@ priorities! {
         ENCRYPTED_TUNNEL    120 "finds the node that an encrypted packet comes from";
         PLAIN_TUNNEL        110 "drops plain tunnel packets while encryption is on";
         INGRESS_PORT        100 "finds the port or node that a packet comes from";
+        FLOODED              20 "ignores frames that another network floods to covered ports";
         FOREIGN_VLAN         10 "drops a frame of a VLAN that no switch has, without counting it";
     }
     "arrival" {

@@ -7,6 +7,7 @@ mod bad_rows;
 mod balancers;
 mod classes;
 mod client_acls;
+mod covered;
 mod derived;
 mod dhcp;
 mod dhcpv6;

@@ -319,6 +319,15 @@ pub(super) async fn a_pod_cannot_forge_the_tags_or_marks_of_the_filters_or_an_ad
         }
         ensure!(!has_seen(&mut seen, &a, &b, b"forged").await?, "a forged frame has arrived");
 
+        // A pod without a policy receives the packets for its address and for groups, and no others.
+        let mut seen = Tap::open(c.netns(), "eth0")?;
+        for (to, arrives) in [([224, 0, 0, 1].into(), true), ([255; 4].into(), true), (b.addresses[0], false)] {
+            let text = super::lab::token();
+            let datagram = packet::udp(stranger.addresses[0], to, 64, 80, &text);
+            sender.send(&packet::ethernet(mac_of(&stranger)?, mac_of(&c)?, 0x0800, &datagram)).await?;
+            ensure!(has_seen(&mut seen, &stranger, &c, &text).await? == arrives, "a packet to {to}, arrives: {arrives}");
+        }
+
         // With the mark of a checked frame, `a` would skip its egress rule.
         let mark = "nft 'add table inet t; add chain inet t out { type filter hook output priority 0; }; \
                     add rule inet t out meta mark set 0x77656674'";

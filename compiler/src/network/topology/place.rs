@@ -46,12 +46,33 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     let domain = nodes_of_domain(reader, switch);
     let target = live_migration::row::target(reader, &switch_port, &node);
     // The target of a migration joins the same sets of nodes, but addresses stay at the source.
-    let nodes = || [&node].into_iter().chain(target.iter().map(|it| &it.node));
-    for node in nodes() {
+    let second = target.as_ref().map(|it| &it.node);
+    for node in [&node].into_iter().chain(second) {
         reader.put(domain.clone(), node.clone());
         join_switch(reader, (port, &switch_port), node);
     }
     reader.demand(cell::Enrolled(port));
+    // Another network routes the packets of a covered port.
+    if !switch_port.is_covered {
+        join_subnets(reader, (port, &switch_port), (&node, second));
+    }
+    Some(Place {
+        node,
+        ofport: binding.ofport,
+        enforced_mtu: binding.enforced_mtu,
+        target,
+        activation: None,
+    })
+}
+
+/// Records the location of a port's addresses, and adds its node and the target of its migration to
+/// the sets of their subnets.
+fn join_subnets(
+    reader: &mut Reader<'_>,
+    (port, switch_port): (Uuid, &SwitchPort),
+    (node, target): (&NodeName, Option<&NodeName>),
+) {
+    let (switch, nodes) = (switch_port.switch, || [node].into_iter().chain(target));
     // In a *switched* subnet, which spans nodes, routers compute the destination MAC from the IP
     // address. If this port's MAC is derived from an address that it does not have, it would
     // receive that address's packets. So that subnet must not be switched.
@@ -65,7 +86,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     }
     // A port is *apart* if it needs flows of its own, because its MAC and addresses do not follow
     // from one number.
-    let is_apart = derived_port(reader, &switch_port).is_none();
+    let is_apart = derived_port(reader, switch_port).is_none();
     let mut is_in_no_subnet = switch_port.ips().next().is_none() || switch_port.takes_unknown;
     for (mac, ip) in switch_port.ips() {
         let ConnectedNetwork {
@@ -74,7 +95,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
         } = match host_route::row::reach(reader, switch, ip) {
             Reach::Subnet(subnet) => subnet,
             Reach::HostRoute(routes, _) => {
-                host_route::row::locate(reader, routes.router_port.router, (port, ip), &node);
+                host_route::row::locate(reader, routes.router_port.router, (port, ip), node);
                 continue;
             }
             Reach::None => {
@@ -99,20 +120,15 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     for node in nodes().filter(|_| is_in_no_subnet) {
         reader.put(cell::NodesOfNoSubnet(switch), node.clone());
     }
-    Some(Place {
-        node,
-        ofport: binding.ofport,
-        enforced_mtu: binding.enforced_mtu,
-        target,
-        activation: None,
-    })
 }
 
 /// Adds the node of a port to the sets of the port's switch.
 fn join_switch(reader: &mut Reader<'_>, (port, switch_port): (Uuid, &SwitchPort), node: &NodeName) {
     let switch = switch_port.switch;
     reader.put(cell::NodesOfSwitch(switch), node.clone());
-    reader.put(cell::PortsAt(switch, node.clone()), port);
+    if !switch_port.is_covered {
+        reader.put(cell::PortsAt(switch, node.clone()), port);
+    }
     if switch_port.is_host {
         reader.put(cell::HostsAt(node.clone()), port);
     }

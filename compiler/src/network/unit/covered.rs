@@ -17,6 +17,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Pipeline, inport};
 use weft_schema::internal::cover::{HOST_IDENTITY, OF_HOST, OF_NETWORK};
 
+use super::defaults::{shared, to_group4, to_group6};
 use super::draft::{Draft, VLAN_MASK, VLAN_PRESENT, keys_of, physical_flow, start};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::{Place, SwitchPort};
@@ -61,10 +62,6 @@ pub(super) fn compile_port(
         );
         draft.physical(&here, arrive);
     }
-    // A bridge floods the frames for a pod that has ended. They are no drops of this pod.
-    let flooded = physical_flow(table::CLASSIFY, priority::FLOODED, tagged, Vec::new());
-    draft.physical(&here, flooded);
-
     leave(draft, (port, &here), Stage::LsInArpRsp);
 }
 
@@ -81,7 +78,15 @@ pub(crate) fn leave(draft: &mut Draft, (port, here): (&SwitchPort, &Scope), stag
 
 /// Adds the flows that all covered ports share.
 pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft) {
+    // Port security lets every pod receive these. A packet from the other network has no `inport`.
+    let to_group = inport("") & (to_group4() | to_group6());
+    let output = vec![Action::Output];
+    shared(draft, Stage::LsOutCheckPortSec).add(priority::TO_GROUP, to_group, output);
+
     let mut add = draft.physical_flows(&Scope::Everywhere);
+    // A bridge floods the frames for a pod that has ended. They are no drops of other pods.
+    let tagged = Match::new().masked(Field::VlanTci, VLAN_PRESENT, VLAN_PRESENT);
+    add(table::CLASSIFY, priority::FLOODED, tagged, Vec::new());
     let of_type = |kind: u16| Match::new().exact(Field::EthType, kind);
     // A host sends a redirect if it routes a packet back to the bridge that it came from. After one
     // for a Service, the pod would send to one endpoint's MAC, whichever the switch has selected.

@@ -205,6 +205,10 @@ impl PortUnit<'_, '_, '_> {
         let ofport = self.place.ofport.get();
         let matches = Match::new().exact(Field::InPort, ofport);
         let (priority, matches, mut actions) = match &self.port.nest {
+            None if self.port.is_covered => {
+                let untagged = matches.masked(Field::VlanTci, 0u8, VLAN_PRESENT);
+                (priority::INGRESS_PORT, untagged, Vec::new())
+            }
             None => (priority::INGRESS_PORT, matches, Vec::new()),
             Some(nest) => {
                 let tagged = matches.masked(Field::VlanTci, VLAN_PRESENT | nest.tag, VLAN_MASK);

@@ -205,6 +205,12 @@ impl Flows<'_> {
             let foreign = Symbol::EthMcast.is(0) & to.clone();
             self.add(stage, priority::TO_FOREIGN_MAC, foreign, vec![Action::Drop]);
         }
+        // Covered ports share their flows for groups (`covered.rs`).
+        let is_covered = self.port.is_covered;
+        let or_groups = |own: Expr, groups: fn() -> Expr| match is_covered {
+            true => own,
+            false => own | groups(),
+        };
         for entry in security.iter() {
             let to = match is_mac_open {
                 true => to.clone() & Symbol::EthDst.is(macs_of(entry)),
@@ -232,7 +238,7 @@ impl Flows<'_> {
                 self.add(
                     stage,
                     priority,
-                    to.clone() & (Symbol::Ip4Dst.one_of(ipv4) | to_group4()),
+                    to.clone() & or_groups(Symbol::Ip4Dst.one_of(ipv4), to_group4),
                     output(),
                 );
             }
@@ -241,7 +247,7 @@ impl Flows<'_> {
                 self.add(
                     stage,
                     priority,
-                    to.clone() & (Symbol::Ip6Dst.one_of(ipv6) | to_group6()),
+                    to.clone() & or_groups(Symbol::Ip6Dst.one_of(ipv6), to_group6),
                     output(),
                 );
             }

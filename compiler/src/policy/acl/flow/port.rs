@@ -102,7 +102,10 @@ fn compile_at(
         // The refusal of a received packet begins in this stage.
         covered::leave(draft, (port, &here), Stage::LsInL2Lkup);
     }
-    enter(draft, port, &here, &hosts, &terms);
+    // A covered port's packets to its host pass the tiers. Most ports have nothing there to skip.
+    let is_limited = terms.iter().any(|it| it.1.stage == Stage::LsInAclAfterLb);
+    let is_open = port.is_covered && !is_limited && !reader.is(cell::DefaultDrop);
+    enter(draft, (port, &here), (&hosts, is_open), &terms);
     let switch = Datapath::switch(port.switch);
     let mut is_balanced = || reader.read(cell::BalancerSetOf(port.switch)).is_some();
     if terms.iter().any(|(_, term)| term.stage == Stage::LsInAcl) && is_balanced() {
@@ -160,13 +163,12 @@ fn compile_at(
 }
 
 /// Adds the flows that send the packets of a port into the stages with ACLs, and those for the
-/// exempt packets. `hosts` has the addresses of the host on the port's node, and `terms` is the
-/// result of [`terms_of`].
+/// exempt packets. `hosts` has the addresses of the host on the port's node. With `is_open`, packets
+/// to them need no flows. `terms` is the result of [`terms_of`].
 fn enter(
     draft: &mut Draft,
-    port: &SwitchPort,
-    here: &Scope,
-    hosts: &BTreeSet<IpAddr>,
+    (port, here): (&SwitchPort, &Scope),
+    (hosts, is_open): (&BTreeSet<IpAddr>, bool),
     terms: &[(Arc<Acl>, Term)],
 ) {
     let from = || inport(Arc::clone(&port.name));
@@ -251,7 +253,7 @@ fn enter(
         true => (priority::HOST_NOT_ISOLATED, Step::Tier(Tier::NAMESPACED)),
         false => (priority::HOST_TIER_END, admin),
     };
-    for host in hosts.iter().copied() {
+    for host in hosts.iter().copied().filter(|_| !is_open) {
         let to_host = || from() & destined_to(host);
         if !is_host_policed {
             add(sending, priority::EXEMPT, to_host(), to(Stage::LsInQos));
