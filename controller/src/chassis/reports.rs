@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_schema::internal::SmallMap;
 use weft_schema::internal::cover::{self, Report, Reported};
 use weft_schema::internal::holder::AnyInterface;
 use weft_schema::keys;
@@ -13,57 +14,60 @@ use weft_schema::keys;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    rows: BTreeMap<Uuid, Texts>,
+    /// Only rows with a valid report.
+    rows: SmallMap<Uuid, Row>,
     /// The ports with a changed report.
     dirty: BTreeSet<Arc<str>>,
 }
 
 #[derive(Debug, PartialEq)]
-struct Texts {
+struct Row {
     port: Arc<str>,
     uid: Arc<str>,
-    report: Arc<str>,
+    /// Shared with northd.
+    report: Arc<Report>,
 }
 
 impl Reports {
     /// Takes the new row of an interface. `None`: it was deleted.
     pub(super) fn set_interface(&mut self, row: Uuid, interface: Option<&AnyInterface>) {
-        let texts = interface.and_then(|it| {
+        let new = interface.and_then(|it| {
             let id = |key| it.external_ids.shared(key).cloned();
-            Some(Texts {
-                report: id(cover::REPORT)?,
+            Some(Row {
+                report: Arc::new(id(cover::REPORT)?.parse().ok()?),
                 port: id(keys::IFACE_ID)?,
                 uid: id(keys::IFACE_ID_VER).unwrap_or_default(),
             })
         });
-        if self.rows.get(&row) != texts.as_ref() {
+        if self.rows.get(&row) != new.as_ref() {
             self.dirty.extend(self.rows.remove(&row).map(|it| it.port));
-            self.dirty.extend(texts.iter().map(|it| it.port.clone()));
-            self.rows.extend(texts.map(|it| (row, it)));
+            if let Some(new) = new {
+                self.dirty.insert(new.port.clone());
+                self.rows.insert(row, new);
+            }
         }
     }
 
     /// Forgets all interfaces, because all rows follow.
     pub(super) fn forget_interfaces(&mut self) {
         let rows = std::mem::take(&mut self.rows);
-        self.dirty.extend(rows.into_values().map(|it| it.port));
+        self.dirty.extend(rows.values().map(|it| it.port.clone()));
     }
 
     /// Returns the latest valid report of each port that has changed since the last call.
     pub(super) fn take(&mut self, node: &str) -> Vec<Reported> {
         let dirty = std::mem::take(&mut self.dirty).into_iter();
-        let mut latest = BTreeMap::from_iter(dirty.map(|port| (port, None::<(_, Report)>)));
+        let mut latest = BTreeMap::from_iter(dirty.map(|port| (port, None::<(_, Arc<Report>)>)));
         if latest.is_empty() {
             return Vec::new();
         }
-        for texts in self.rows.values() {
-            if let Some(known) = latest.get_mut(&texts.port)
-                && let Ok(report) = texts.report.parse::<Report>()
+        for Row { port, uid, report } in self.rows.values() {
+            if let Some(known) = latest.get_mut(port)
                 && known
                     .as_ref()
                     .is_none_or(|it| it.1.time_ms < report.time_ms)
             {
-                *known = Some((texts.uid.clone(), report));
+                *known = Some((uid.clone(), report.clone()));
             }
         }
         let node: Arc<str> = node.into();

@@ -98,7 +98,7 @@ pub struct Reported {
     /// Name of the logical switch port.
     pub port: Arc<str>,
     /// The UID of the pod on its node, and the report. `None` if no interface has one any more.
-    pub report: Option<(Arc<str>, Report)>,
+    pub report: Option<(Arc<str>, Arc<Report>)>,
 }
 
 impl Report {

@@ -31,8 +31,9 @@ use crate::index::problems::{Problems, Subject};
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     pods: BTreeMap<PodId, Box<Entry>>,
-    /// The reports in the databases of nodes, by pod and node, each with the pod's UID there.
-    heard: BTreeMap<(PodId, Arc<str>), (Arc<str>, Report)>,
+    /// The reports in the databases of nodes, by pod and node, each with the pod's UID there. Lacks
+    /// those of [`Entry::is_heard`], which are nearly all.
+    heard: BTreeMap<(PodId, Arc<str>), (Arc<str>, Arc<Report>)>,
     /// The stored reports from before a restart, by UUID of the port, each with the pod's UID.
     restored: BTreeMap<Uuid, (Arc<str>, Report)>,
     claimants: HashMap<IpAddr, Vec<PodId>>,
@@ -50,9 +51,11 @@ pub(crate) struct Entry {
     pub(crate) uid: Arc<str>,
     /// UID of the pod on its node.
     pub(crate) kubelet_uid: Arc<str>,
-    pub(crate) stored: Option<Report>,
+    pub(crate) stored: Option<Arc<Report>>,
     /// The addresses in its status. Empty if a report is stored.
     shown: Box<[IpAddr]>,
+    /// True if its node's database has the stored report, for this UID.
+    is_heard: bool,
 }
 
 impl Entry {
@@ -65,10 +68,11 @@ impl Entry {
         self.stored.as_ref().map(|it| it.time_ms)
     }
 
-    fn with(&self, report: Report) -> Entry {
+    fn with(&self, report: Arc<Report>) -> Entry {
         Entry {
             stored: Some(report),
             shown: Box::default(),
+            is_heard: false,
             ..self.clone()
         }
     }
@@ -89,7 +93,7 @@ impl Reports {
                 .restored
                 .remove(&port)
                 .filter(|it| it.0 == uid)
-                .map(|it| it.1),
+                .map(|it| Arc::new(it.1)),
             Records::Annotations | Records::Others => annotation.and_then(|it| read(it, &uid)),
         };
         // An event may be older than the annotation, so its absence means nothing.
@@ -105,6 +109,7 @@ impl Reports {
             stored,
             node,
             uid,
+            is_heard: false,
         };
         self.replace(id, Some(entry));
     }
@@ -116,6 +121,9 @@ impl Reports {
         };
         let id = PodId::new(namespace, name);
         let id = self.pods.get_key_value(&id).map_or(&id, |it| it.0).clone();
+        if let Some(entry) = self.pods.get_mut(&id) {
+            entry.is_heard &= entry.node != node;
+        }
         match report {
             Some(report) => {
                 self.heard.insert((id.clone(), node), report);
@@ -128,6 +136,9 @@ impl Reports {
     /// Forgets the reports of nodes that are gone.
     pub(crate) fn forget_nodes(&mut self, nodes: &BTreeSet<Arc<str>>) {
         self.heard.retain(|(_, node), _| !nodes.contains(node));
+        for entry in self.pods.values_mut().filter(|_| !nodes.is_empty()) {
+            entry.is_heard &= !nodes.contains(&entry.node);
+        }
     }
 
     /// Adds the reports that the rows of ports had before a restart, each with its pod's UID.
@@ -140,15 +151,20 @@ impl Reports {
     pub(crate) fn take_notes(&mut self, records: Records) -> Vec<Note> {
         let mut notes = Vec::new();
         for id in std::mem::take(&mut self.unstored) {
-            let Some(entry) = self.pods.get(&id) else {
+            let Some(entry) = self.pods.get_mut(&id) else {
                 continue;
             };
-            let heard = self.heard.get(&(id.clone(), Arc::clone(&entry.node)));
-            let heard = heard.filter(|it| it.0 == entry.kubelet_uid).map(|it| &it.1);
-            match heard.filter(|it| entry.stored.as_ref() != Some(it)) {
+            let key = (id.clone(), Arc::clone(&entry.node));
+            let heard = self.heard.get(&key).filter(|it| it.0 == entry.kubelet_uid);
+            match heard.map(|it| Arc::clone(&it.1)) {
                 None => {}
+                Some(report) if entry.stored.as_ref() == Some(&report) => {
+                    (entry.stored, entry.is_heard) = (Some(report), true);
+                    self.heard.remove(&key);
+                }
                 Some(report) if records == Records::Rows => {
-                    self.replace(&id, Some(entry.with(report.clone())));
+                    let entry = entry.with(report);
+                    self.replace(&id, Some(entry));
                 }
                 Some(report) => notes.push(Note {
                     object: ObjectRef::pod(&id.namespace, &id.name),
@@ -236,6 +252,15 @@ impl Reports {
     }
 
     fn replace(&mut self, id: &PodId, entry: Option<Entry>) {
+        // A change has to be compared with the node's report again.
+        if let Some(known) = self.pods.get_mut(id)
+            && std::mem::take(&mut known.is_heard)
+            && let Some(report) = known.stored.clone()
+        {
+            let key = (id.clone(), Arc::clone(&known.node));
+            (self.heard).insert(key, (Arc::clone(&known.kubelet_uid), report));
+            self.unstored.insert(id.clone());
+        }
         if self.entry(id) == entry.as_ref() {
             return;
         }
@@ -263,10 +288,8 @@ impl Reports {
 }
 
 /// Reads the annotation of the pod with this UID. A copied manifest has that of another pod.
-fn read(annotation: &str, uid: &str) -> Option<Report> {
+fn read(annotation: &str, uid: &str) -> Option<Arc<Report>> {
     let (owner, report) = annotation.split_once(' ')?;
-    report
-        .parse()
-        .ok()
-        .filter(|_| owner == uid && !uid.is_empty())
+    let report = report.parse().ok().map(Arc::new);
+    report.filter(|_| owner == uid && !uid.is_empty())
 }

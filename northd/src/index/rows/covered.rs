@@ -19,7 +19,7 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, texts: &mut Interner<st
     let (pod, reports) = (&port.interface.pod, &cluster.addresses.reports);
     let entry = reports.with_port(pod)?;
     cluster.networks.spec(&port.network)?;
-    let report = entry.stored.as_ref();
+    let report = entry.stored.as_deref();
     let mac = report.map_or_else(|| unused_mac(entry.port), Report::mac_text);
     let line = |addresses: &[_]| {
         let words = format!("{mac} {}", joined(addresses, " "));

@@ -25,7 +25,7 @@ fn report(index: &mut Index, (node, pod, uid): (&str, &str, &str), time: u64) ->
     index.hear(Reported {
         node: node.into(),
         port: format!("shop_{pod}").into(),
-        report: Some((uid.into(), report.parse().unwrap())),
+        report: Some((uid.into(), Arc::new(report.parse().unwrap()))),
     });
     let notes = index.translate().notes;
     notes.iter().for_each(|it| index.noted(it));
@@ -49,6 +49,28 @@ fn only_the_report_of_a_pods_own_node_and_uid_is_stored() {
         ["uid-shop-a 1 02:00:00:00:00:01 10.244.1.2 10.244.1.1"]
     );
     assert!(holds(&index, "a"));
+}
+
+#[test]
+fn a_stored_report_is_stored_again_after_an_edit_unless_its_node_has_withdrawn_it() {
+    let mut index = beside();
+    let stored = report(&mut index, ("n1", "a", "uid-shop-a"), 2);
+    let edited = [(
+        cover::ANNOTATION,
+        "uid-shop-a 1 02:00:00:00:00:01 10.244.1.9",
+    )];
+    index.apply(pod("shop", "a", "n1", &edited));
+    let notes = index.translate().notes;
+    assert_eq!(Vec::from_iter(notes.iter().map(|it| &*it.value)), stored);
+    index.noted(&notes[0]);
+    index.translate();
+    index.hear(Reported {
+        node: "n1".into(),
+        port: "shop_a".into(),
+        report: None,
+    });
+    index.apply(pod("shop", "a", "n1", &edited));
+    assert_eq!(index.translate().notes, []);
 }
 
 #[test]
