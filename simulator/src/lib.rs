@@ -7,7 +7,9 @@
 //!
 //! A node keeps its flows, groups and meters, and lists them again. It can be slow, hang, die or
 //! lie ([`Behaviour`]). All switches share one thread and all databases another, so a large bundle
-//! delays no database. `tests/main.rs` compares a node with a real Open vSwitch.
+//! delays no database. A restarted database is served by a third, because on real machines its
+//! handshake and its first rows delay no other node. `tests/main.rs` compares a node with a real
+//! Open vSwitch.
 //!
 //! A switch differs from a real one in these ways:
 //! - It forwards no packet, so its counters are 0. It only answers the probes of its host, and
@@ -45,6 +47,8 @@ pub struct Simulator {
     /// Runs all OpenFlow connections.
     _switches: Runtime,
     databases: Runtime,
+    /// Runs the connections of databases that have restarted.
+    restarted: Runtime,
     shared: Arc<Shared>,
     openflow_port: u16,
     schema: DatabaseSchema,
@@ -90,6 +94,7 @@ impl Simulator {
         Ok(Simulator {
             _switches: switches,
             databases: thread("databases")?,
+            restarted: thread("restarted")?,
             shared,
             openflow_port,
             schema: DatabaseSchema::parse(&schema).context(SCHEMA)?,

@@ -28,8 +28,8 @@ pub struct Node {
     database: NodeDatabase,
     address: SocketAddrV4,
     tls: Tls,
-    /// The thread of all databases.
-    runtime: Handle,
+    /// The thread of its database's connections after a restart.
+    restarted: Handle,
     /// The database's listener. `None` while the node is dead.
     listening: Mutex<Option<(Listening, CancellationToken)>>,
 }
@@ -88,10 +88,10 @@ impl Node {
             bridge: bridge.clone(),
             address,
             tls: Tls::load(files)?,
-            runtime,
+            restarted: simulator.restarted.handle().clone(),
             listening: Mutex::default(),
         };
-        let port = node.listen().await?;
+        let port = node.listen(&runtime).await?;
         node.address.set_port(port);
         lock(&simulator.shared.bridges).insert(ip, bridge);
         Ok(node)
@@ -177,13 +177,13 @@ impl Node {
             }
         } else if before == Behaviour::Dead {
             *lock(&self.bridge.life) = CancellationToken::new();
-            self.listen().await?;
+            self.listen(&self.restarted).await?;
         }
         Ok(())
     }
 
     /// Opens the database's listener, and returns its port.
-    async fn listen(&self) -> Result<u16> {
+    async fn listen(&self, runtime: &Handle) -> Result<u16> {
         let passive = Passive::Ssl {
             port: self.address.port(),
             address: Some(IpAddr::V4(*self.address.ip())),
@@ -195,7 +195,7 @@ impl Node {
         let (server, cancel) = (self.database.server().clone(), CancellationToken::new());
         let cancelled = cancel.clone();
         let listen = async move { server.listen_with(passive, options, cancelled).await };
-        let listening = self.runtime.spawn(listen).await??;
+        let listening = runtime.spawn(listen).await??;
         let port = match listening.address() {
             Passive::Ssl { port, .. } => *port,
             _ => self.address.port(),
