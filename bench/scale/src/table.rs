@@ -159,6 +159,7 @@ pub(crate) fn json(columns: &[Column]) -> Value {
         json!({
             "nodes": column.workload.nodes,
             "apiServer": format!("{:?}", column.workload.server),
+            "policyOnly": column.workload.is_policy_only,
             "figures": by_label(&|figure| column.get(figure)),
             "ended": column.ended,
             "notes": column.notes,
@@ -203,7 +204,7 @@ fn parse(json: &Value) -> Option<Vec<Column>> {
                 services: count(Figure::Services)?,
                 policies: count(Figure::Policies)?,
                 is_kubeadm: false,
-                is_policy_only: false,
+                is_policy_only: cluster["policyOnly"] == true,
             },
             ended: text(&cluster["ended"]),
             notes: notes.filter_map(text).collect(),
