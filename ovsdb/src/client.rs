@@ -29,7 +29,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{Instrument, debug, info, info_span, warn};
-use weft_stream::internal::{PeerClock, Remotes, wait_for_peer};
+use weft_stream::internal::{PeerClock, Remotes, give_way, wait_for_peer};
 use weft_stream::{Stream, Trouble};
 use weft_untrusted::Allowance;
 use weft_untrusted::internal::Backoff;
@@ -340,6 +340,9 @@ impl Task {
                         return Err("closed by the server".to_owned());
                     }
                     while let Some(text) = framer.next_text().map_err(|error| error.to_string())? {
+                        if text.len() > LONG_BYTES {
+                            Box::pin(give_way(self.options.tls.as_ref())).await;
+                        }
                         self.session.receive_text(&text, self.clock.now())?;
                     }
                     if framer.is_within_message() {
@@ -415,6 +418,8 @@ async fn write_or_flush(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) ->
 /// After a connection that lasted this long, the delay between attempts starts from its minimum
 /// again.
 const STABLE: Duration = Duration::from_secs(10);
+/// Length of a message from which other tasks run before it is parsed.
+const LONG_BYTES: usize = 8 << 10;
 /// Most bytes of one read.
 const READ_BYTES: usize = 8 << 10;
 /// Time for a server to close its end after the client has closed its own.

@@ -14,7 +14,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 use crate::peer_clock::wait_for_peer;
 use crate::remote::{Passive, Remote};
-use crate::tls::{TlsClient, TlsFailure};
+use crate::tls::{TlsClient, TlsFailure, give_way};
 
 /// An open connection that carries bytes in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -78,6 +78,7 @@ pub async fn dial(
         Remote::Ssl { host, port } => {
             let tls = tls.ok_or(DialError::NoTls)?;
             let place = tls.place_to_dial().await;
+            give_way(Some(tls)).await;
             let mut attempt = pin!(connect_securely(host, *port, tls, limit));
             if let Some(outcome) = wait_for_peer(TURN_MAX, &mut attempt).await {
                 return outcome;

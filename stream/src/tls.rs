@@ -85,6 +85,8 @@ struct Inner {
     state: Mutex<State>,
     /// Places for the dials that run at the same time.
     dials: Semaphore,
+    /// See [`give_way`].
+    long_steps: Semaphore,
 }
 
 struct State {
@@ -129,6 +131,7 @@ impl Tls {
                 files,
                 state,
                 dials: Semaphore::new(DIALS_MAX),
+                long_steps: Semaphore::new(1),
             }),
             listeners: Arc::default(),
             guests: None,
@@ -286,6 +289,17 @@ impl TlsClient {
             Err(error) => Err(TlsFailure::from_handshake(error, &own_certificate)),
         }
     }
+}
+
+/// Lets other tasks run before a step that computes for a millisecond or so. Of all connections
+/// with one key, only one continues in each round of the runtime. So a short exchange does not wait
+/// for all their steps at each of its own.
+pub async fn give_way(tls: Option<&TlsClient>) {
+    let _place = match tls {
+        Some(client) => client.tls.inner.long_steps.acquire().await.ok(),
+        None => None,
+    };
+    tokio::task::yield_now().await;
 }
 
 /// Returns the algorithms, with AES-128 first as in Kubernetes. A start encrypts gigabytes of

@@ -1,5 +1,7 @@
-//! Handshakes with peers that connect and then send nothing.
+//! Handshakes with peers that connect and then send nothing, and the order of many connections.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rustls::CipherSuite;
@@ -8,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_rustls::LazyConfigAcceptor;
+use weft_stream::internal::give_way;
 use weft_stream::pki::Period;
 use weft_stream::{Listener, Passive, Remote, dial};
 
@@ -70,6 +73,27 @@ async fn dials_take_turns_and_each_has_its_whole_limit() {
         by_turn[turn] += 1;
     }
     assert_eq!(by_turn, [16; 4]);
+}
+
+#[tokio::test]
+async fn a_short_step_waits_for_one_long_step_of_all_connections() {
+    let controller = load(&World::new().controller(Period::days(1)));
+    let (steps, mut connections) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
+    for _ in 0..16 {
+        let (steps, client) = (Arc::clone(&steps), to(&controller, "n1"));
+        connections.spawn(async move {
+            for _ in 0..4 {
+                give_way(Some(&client)).await;
+                steps.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+    }
+    let mut seen = 0;
+    while seen < 16 * 4 {
+        tokio::task::yield_now().await;
+        let before = std::mem::replace(&mut seen, steps.load(Ordering::Relaxed));
+        assert!(seen - before <= 1, "from {before} to {seen} in one round");
+    }
 }
 
 #[tokio::test]

@@ -12,7 +12,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use openflow_rs::connection::{ConnectionError, Sender};
+use openflow_rs::connection::{ConnectionError, Sender, TlsClient};
+use weft_stream::internal::give_way;
 
 use crate::session::Outgoing;
 
@@ -33,6 +34,7 @@ pub(super) struct Written {
 
 struct Output {
     sender: Sender,
+    tls: Option<TlsClient>,
     rest: Option<Messages>,
 }
 
@@ -40,9 +42,13 @@ type Messages = Peekable<Box<dyn Iterator<Item = Bytes> + Send>>;
 type Outcome = Result<(Output, usize), ConnectionError>;
 
 impl Writer {
-    pub(super) fn new(sender: Sender) -> Writer {
+    pub(super) fn new(sender: Sender, tls: Option<TlsClient>) -> Writer {
         Writer {
-            idle: Some(Output { sender, rest: None }),
+            idle: Some(Output {
+                sender,
+                tls,
+                rest: None,
+            }),
             busy: None,
         }
     }
@@ -51,16 +57,16 @@ impl Writer {
     /// messages are written.
     pub(super) fn begin(&mut self, queue: &mut VecDeque<Outgoing>, now: Instant) {
         let has_work = |output: &mut Output| output.rest.is_some() || !queue.is_empty();
-        let Some(Output { sender, rest }) = self.idle.take_if(has_work) else {
+        let Some(mut output) = self.idle.take_if(has_work) else {
             return;
         };
-        let messages = rest.unwrap_or_else(|| {
+        let messages = output.rest.take().unwrap_or_else(|| {
             let queued = std::mem::take(queue).into_iter();
             let messages: Box<dyn Iterator<Item = Bytes> + Send> =
                 Box::new(queued.flat_map(|it| it.into_blocks(BLOCK)));
             messages.peekable()
         });
-        self.busy = Some((write_portion(sender, messages).boxed(), now));
+        self.busy = Some((write_portion(output, messages).boxed(), now));
     }
 
     /// Returns when the current portion began. `None` if nothing is being written.
@@ -82,20 +88,20 @@ impl Writer {
     }
 }
 
-async fn write_portion(mut sender: Sender, mut messages: Messages) -> Outcome {
+async fn write_portion(mut output: Output, mut messages: Messages) -> Outcome {
     let mut bytes = 0;
     while bytes < PORTION
         && let Some(message) = messages.next()
     {
         bytes += message.len();
-        sender.feed(message).await?;
+        output.sender.feed(message).await?;
     }
-    let rest = messages.peek().is_some().then_some(messages);
-    match rest {
-        Some(_) => tokio::task::yield_now().await,
-        None => sender.flush().await?,
+    output.rest = messages.peek().is_some().then_some(messages);
+    match output.rest {
+        Some(_) => give_way(output.tls.as_ref()).await,
+        None => output.sender.flush().await?,
     }
-    Ok((Output { sender, rest }, bytes))
+    Ok((output, bytes))
 }
 
 /// Bytes of messages that are encoded at a time.
@@ -119,7 +125,7 @@ mod tests {
         let hello = Message::Hello(Hello::of_1_5()).encode(0).expect("short");
         switch.write_all(&hello).await.expect("open");
         let connection = Connection::over(Box::new(near), "n1", Duration::from_secs(60)).await;
-        let mut writer = Writer::new(connection.expect("a hello").split().0);
+        let mut writer = Writer::new(connection.expect("a hello").split().0, None);
         let half = |byte| Outgoing::from(Bytes::from(vec![byte; PORTION / 2]));
         let (mut queue, mut later) = (VecDeque::from_iter((1..=5).map(half)), Some(half(6)));
         for expected in [(2, true), (2, true), (1, false), (1, false)] {

@@ -65,7 +65,7 @@ impl Task {
         let (sender, receiver) = connection.split();
         let talk = &mut Conversation {
             receiver,
-            writer: Writer::new(sender),
+            writer: Writer::new(sender, self.tls.clone()),
             queue: VecDeque::new(),
             counters: CounterReader::default(),
             rounds: Rounds::new(self.probe, Instant::now()),
