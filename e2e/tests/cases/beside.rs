@@ -319,7 +319,7 @@ pub(super) async fn a_pod_cannot_forge_the_tags_or_marks_of_the_filters_or_an_ad
         }
         ensure!(!has_seen(&mut seen, &a, &b, b"forged").await?, "a forged frame has arrived");
 
-        // A pod without a policy receives the packets for its address and for groups, and no others.
+        // A pod without a policy receives packets for groups, but none for another address.
         let mut seen = Tap::open(c.netns(), "eth0")?;
         for (to, arrives) in [([224, 0, 0, 1].into(), true), ([255; 4].into(), true), (b.addresses[0], false)] {
             let text = super::lab::token();

@@ -163,8 +163,8 @@ fn compile_at(
 }
 
 /// Adds the flows that send the packets of a port into the stages with ACLs, and those for the
-/// exempt packets. `hosts` has the addresses of the host on the port's node. With `is_open`, packets
-/// to them need no flows. `terms` is the result of [`terms_of`].
+/// exempt packets. `hosts` has the addresses of the host on the port's node. With `is_open`,
+/// packets to them need no flows. `terms` is the result of [`terms_of`].
 fn enter(
     draft: &mut Draft,
     (port, here): (&SwitchPort, &Scope),
