@@ -295,11 +295,15 @@ impl TlsClient {
 /// with one key, only one continues in each round of the runtime. So a short exchange does not wait
 /// for all their steps at each of its own.
 pub async fn give_way(tls: Option<&TlsClient>) {
-    let _place = match tls {
-        Some(client) => client.tls.inner.long_steps.acquire().await.ok(),
-        None => None,
+    let Some(shared) = tls.map(|it| Arc::clone(&it.tls.inner)) else {
+        return tokio::task::yield_now().await;
     };
-    tokio::task::yield_now().await;
+    // A task of its own, so that a caller that waits for something else meanwhile keeps no place.
+    let pass = tokio::spawn(async move {
+        let _place = shared.long_steps.acquire().await;
+        tokio::task::yield_now().await;
+    });
+    let _runtime_has_ended = pass.await;
 }
 
 /// Returns the algorithms, with AES-128 first as in Kubernetes. A start encrypts gigabytes of

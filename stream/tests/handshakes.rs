@@ -1,7 +1,9 @@
 //! Handshakes with peers that connect and then send nothing, and the order of many connections.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use rustls::CipherSuite;
@@ -94,6 +96,18 @@ async fn a_short_step_waits_for_one_long_step_of_all_connections() {
         let before = std::mem::replace(&mut seen, steps.load(Ordering::Relaxed));
         assert!(seen - before <= 1, "from {before} to {seen} in one round");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_waits_for_something_else_delays_no_long_step_of_others() {
+    let client = to(&load(&World::new().controller(Period::days(1))), "n1");
+    let mut parked = pin!(give_way(Some(&client)));
+    let polled = parked
+        .as_mut()
+        .poll(&mut Context::from_waker(Waker::noop()));
+    assert!(polled.is_pending());
+    let other = tokio::time::timeout(PATIENCE, give_way(Some(&client)));
+    other.await.expect("the place is free");
 }
 
 #[tokio::test]
