@@ -31,9 +31,9 @@ use crate::index::problems::{Problems, Subject};
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     pods: BTreeMap<PodId, Box<Entry>>,
-    /// The reports in the databases of nodes, by pod and node, each with the pod's UID there. Lacks
-    /// those of [`Entry::is_heard`], which are nearly all.
-    heard: BTreeMap<(PodId, Arc<str>), (Arc<str>, Arc<Report>)>,
+    /// The reports in the databases of nodes, by pod and node. Lacks those of [`Entry::is_heard`],
+    /// which are nearly all.
+    heard: BTreeMap<(PodId, Arc<str>), Heard>,
     /// The stored reports from before a restart, by UUID of the port, each with the pod's UID.
     restored: BTreeMap<Uuid, (Arc<str>, Report)>,
     claimants: HashMap<IpAddr, Vec<PodId>>,
@@ -42,6 +42,9 @@ pub(crate) struct Reports {
     /// Pods that may need another row.
     touched: BTreeSet<PodId>,
 }
+
+/// The UID of a pod on its node, and its report there.
+type Heard = (Arc<str>, Arc<Report>);
 
 /// A pod that needs a network.
 #[derive(Clone, Debug, PartialEq)]
