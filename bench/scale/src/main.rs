@@ -51,7 +51,7 @@ use crate::cluster::Cluster;
 use crate::guard::{Guard, Progress};
 use crate::machine::Observation;
 use crate::replicas::Replicas;
-use crate::table::Column;
+use crate::table::{Column, Figure};
 
 fn main() -> Result<ExitCode> {
     if let Some(code) = sandbox::become_init_if_asked() {
@@ -144,7 +144,9 @@ fn measure(
         progress.begin("waiting for the API server");
         let api = Api::connect(&server).await?;
         let mut cluster = Cluster::new(workload, &api, &simulator, &replicas, &progress);
-        preparation::prepare(&mut cluster, &controllers_ca, &nodes_ca).await?;
+        let peak = preparation::prepare(&mut cluster, &controllers_ca, &nodes_ca).await?;
+        let figure = peak.map(|it| (Figure::InstallationMemory, it as f64));
+        column.record(figure, &progress);
         steps::measure(&mut cluster, arguments, column).await
     };
     let outcome = runtime.block_on(guard.watch(steps, &replicas, &progress));

@@ -13,16 +13,18 @@ use tokio::time::sleep;
 use weft_simulator::Behaviour;
 use weft_stream::pki::Issued;
 
+use crate::churn::LONG_REST;
 use crate::cluster::{Cluster, POLL_PERIOD, attachment};
 use crate::workload::{Pod, namespace_name, node_name};
 use crate::{objects, replicas};
 
-/// Leaves the switches empty, and no replica running.
+/// Leaves the switches empty, and no replica running. Returns the peak memory of an installation
+/// in the mode policy-only, in MiB.
 pub(crate) async fn prepare(
     cluster: &mut Cluster<'_>,
     controllers_ca: &Issued,
     nodes_ca: &Issued,
-) -> Result<()> {
+) -> Result<Option<u64>> {
     let (workload, api, progress) = (cluster.workload, cluster.api, cluster.progress);
     let pods = workload.schedule();
     progress.begin("creating nodes and pods");
@@ -71,10 +73,10 @@ pub(crate) async fn prepare(
         progress.note(format!("{} of {}", cluster.nodes.len(), workload.nodes));
         yield_now().await;
     }
-    if workload.is_policy_only {
-        store_reports(cluster, &pods).await?;
+    match workload.is_policy_only {
+        true => store_reports(cluster, &pods).await.map(Some),
+        false => Ok(None),
     }
-    Ok(())
 }
 
 async fn allocate(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<Vec<String>> {
@@ -86,16 +88,18 @@ async fn allocate(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<Vec<String>> {
     Ok(addresses)
 }
 
-async fn store_reports(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<()> {
+async fn store_reports(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<u64> {
     cluster.progress.begin("weft stores the reports of nodes");
     cluster.replicas.start(1)?;
     await_addresses(cluster, pods, objects::reported_address).await?;
+    cluster.settle(LONG_REST).await?;
+    let peak = cluster.replicas.memory()?.peak;
     cluster.stop_replicas().await?;
     for node in &cluster.nodes {
         node.behave(Behaviour::Dead).await?;
         node.behave(Behaviour::Healthy).await?;
     }
-    Ok(())
+    Ok(peak)
 }
 
 /// Runs a request for each number below `count`, a few at a time. Returns the results in order.

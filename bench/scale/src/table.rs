@@ -50,6 +50,7 @@ figures! {
     Pods, Count, "pods";
     Services, Count, "Services";
     Policies, Count, "policies";
+    InstallationMemory, Growth, "installation, peak memory, MiB";
     StartProcessor, Growth, "start, processor seconds";
     StartElapsed, Growth, "start, elapsed seconds";
     StartMemory, Growth, "start, peak memory, MiB";
