@@ -139,7 +139,7 @@ impl Reports {
     /// Forgets the reports of nodes that are gone.
     pub(crate) fn forget_nodes(&mut self, nodes: &BTreeSet<Arc<str>>) {
         self.heard.retain(|(_, node), _| !nodes.contains(node));
-        for entry in self.pods.values_mut().filter(|_| !nodes.is_empty()) {
+        for entry in self.pods.values_mut() {
             entry.is_heard &= !nodes.contains(&entry.node);
         }
     }
