@@ -1,4 +1,4 @@
-//! Ports beside another pod network: what their flows cost.
+//! The number of flows of covered ports.
 
 use weft_schema::internal::cover;
 use weft_schema::keys;
