@@ -295,8 +295,6 @@ impl Cluster {
         }
         let port = service::host_port(node.as_str());
         self.ports.requested(&port)?;
-        // Beside another pod network, the port requests an incarnation that no interface has.
-        self.ports.terms(&port).filter(|it| it.version.is_none())?;
         Some(self.ports.holder(&port).is_some())
     }
 

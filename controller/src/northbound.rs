@@ -23,12 +23,11 @@ use std::time::Instant;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_ovsdb::{Datum, Event, Operation, Row, RowChange};
-use weft_schema::column::Value;
+use weft_ovsdb::{Event, Operation, RowChange};
 use weft_schema::health_check::Endpoint;
 use weft_schema::internal::live_migration::iface_ids;
 use weft_schema::internal::{HasKey, KeyedSet, PortRow};
-use weft_schema::internal::{RowUpdate, direct};
+use weft_schema::internal::{RowUpdate, cover, direct};
 use weft_schema::nb::{Connection, LogicalRouterPort, LogicalSwitch, NbGlobal, Ssl};
 use weft_schema::{Table, keys};
 use weft_untrusted::ProblemQueue;
@@ -201,7 +200,7 @@ impl Northbound {
     /// clients had deleted all rows, the known `NB_Global` row would remain. A new `NB_Global` row
     /// is no network: `ovn-nbctl` adds one if it is missing, even for `show`.
     fn is_of_another(&self, rows: &[RowChange]) -> bool {
-        let is_known = |row: &RowChange| self.known.get(row).is_some();
+        let is_known = |row: &RowChange| self.known.contains(row);
         has_network(self.known.tables())
             && !has_network(rows.iter().map(|row| &row.table))
             && (!self.remembered.is_empty() || !rows.iter().any(is_known))
@@ -210,10 +209,7 @@ impl Northbound {
     fn apply_rows(&mut self, rows: Vec<RowChange>, update: &mut Outcome) {
         for row in rows {
             self.remembered.remove(&key_of(&row));
-            // After a reconnect most rows are unchanged.
-            if self.known.get(&row) != row.row.as_ref() {
-                self.apply_row(row, update);
-            }
+            self.apply_row(row, update);
         }
     }
 
@@ -383,19 +379,19 @@ impl Northbound {
     }
 
     fn apply_row(&mut self, change: RowChange, update: &mut Outcome) {
-        let old = self.known.apply(&change);
-        // The controller's own write returns in this way for every port, and needs no typed row.
-        if let (Some(old), Some(new)) = (old, &change.row)
-            && *change.table == *PortRow::NAME
-            && self.ports.contains_key(&change.uuid)
-            && without_up(&old).eq(without_up(new))
-            && let Some(up) = new.get("up").map_or(Some(None), Value::from_datum)
-        {
-            return self.store_up(change.uuid, up);
-        }
         let Some(typed) = self.parse(&change, update) else {
             return;
         };
+        // The controller's own write returns in this way for every port.
+        if let RowUpdate::LogicalSwitchPort(uuid, Some(new)) = &typed
+            && self.port(uuid).is_some_and(|it| it.equals_except_up(new))
+        {
+            return self.store_up(*uuid, new.up);
+        }
+        // After a reconnect most rows are unchanged.
+        if !self.known.apply(&change, &typed) {
+            return;
+        }
         match &typed {
             // The deleted row was already replaced by another.
             RowUpdate::NbGlobal(uuid, None)
@@ -664,7 +660,8 @@ fn localnet(port: &PortRow) -> Option<(Arc<str>, Arc<str>)> {
     is_one.then(|| (port.name.shared(), network.into()))
 }
 
-/// Returns the terms of a port. `None` if no interface may claim it: it has a type, or is nested.
+/// Returns the terms of a port. `None` if no interface may claim it: it has a type, is nested, or
+/// waits for the report of its node.
 fn terms(port: &PortRow) -> Option<Terms> {
     let option = |key| {
         port.options
@@ -672,16 +669,11 @@ fn terms(port: &PortRow) -> Option<Terms> {
             .filter(|it| !it.is_empty())
             .cloned()
     };
-    (port.kind.is_empty() && parent(port).is_none()).then(|| Terms {
+    let is_claimable = port.kind.is_empty() && parent(port).is_none();
+    (is_claimable && !cover::is_unreported(port)).then(|| Terms {
         requested_chassis: option(keys::REQUESTED_CHASSIS),
         version: option(keys::IFACE_ID_VER),
     })
-}
-
-/// Returns the columns of a port that the controller does not write.
-fn without_up(port: &Row) -> impl Iterator<Item = (&Arc<str>, &Datum)> {
-    let columns = port.iter();
-    columns.filter(|(column, _)| !matches!(&***column, "up" | "_version"))
 }
 
 /// Returns the row without `nb_cfg` and the values that the controller writes.

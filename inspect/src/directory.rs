@@ -218,14 +218,9 @@ impl Directory {
     ) -> Option<(ChangeKind, String)> {
         let old = self.ports.get(&uuid).cloned();
         let (row, verb) = self.store_port(uuid, new)?;
-        let is_only_up = old.zip(new).is_some_and(|(old, new)| {
-            let up = new.up;
-            **new
-                == PortRow {
-                    up,
-                    ..(*old).clone()
-                }
-        });
+        let is_only_up = old
+            .zip(new)
+            .is_some_and(|(old, new)| old.equals_except_up(new));
         (!is_only_up && row.kind != "router")
             .then(|| (ChangeKind::Pod, format!("{} {verb}", title_of(&row))))
     }

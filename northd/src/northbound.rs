@@ -206,7 +206,11 @@ impl Northbound {
                 plan.clashes.push((row.table(), row.name().to_owned()));
             }
         }
-        for uuid in &self.dirty {
+        // Table by table, so that the rows that a database keeps whole do not lie scattered among
+        // those that it packs and frees.
+        let mut dirty = Vec::from_iter(&self.dirty);
+        dirty.sort_by_cached_key(|uuid| desired.get(uuid).map(Row::table));
+        for uuid in dirty {
             let actual = self.rows.get(uuid);
             match desired.get(uuid).filter(|_| !clashing.contains(uuid)) {
                 Some(row) if clashing.is_empty() && actual == Some(row) => {}

@@ -23,6 +23,7 @@ pub(crate) mod fingerprint;
 mod journal;
 mod length;
 mod mutation;
+pub(crate) mod rows;
 mod rule;
 mod table;
 mod transaction;
@@ -42,8 +43,9 @@ pub(crate) use condition::{check as check_condition, column_value, matches};
 pub(crate) use delta::{Delta, History, RowDelta};
 pub(crate) use effort::{COMPARED_MAX, comparisons};
 pub(crate) use journal::{Converted, Snapshot};
+pub(crate) use rows::{Flag, KeptRow, StoredRow};
 pub(crate) use rule::Rule;
-pub(crate) use table::{Defaults, Layout, StoredRow, Table};
+pub(crate) use table::{Defaults, Layout, Table};
 pub(crate) use transaction::{Attempt, Context, Output, Refusal};
 
 /// A database: a schema and its rows.
@@ -146,15 +148,25 @@ impl Database {
     /// The row of a table, if it is there.
     pub fn row(&self, table: &str, uuid: Uuid) -> Option<&Arc<Row>> {
         let id = *self.names.get(table)?;
-        self.table(id).rows.get(&uuid).map(|stored| &stored.row)
+        self.table(id).rows.kept().get(&uuid)?.whole()
     }
 
     /// All rows of a table, in order of UUID; none if there is no such table.
     pub fn rows(&self, table: &str) -> impl Iterator<Item = (Uuid, &Arc<Row>)> {
-        let rows = self.names.get(table).map(|id| self.table(*id).rows.iter());
+        let rows = self.names.get(table).map(|id| self.table(*id).rows.kept());
         rows.into_iter()
             .flatten()
-            .map(|(uuid, stored)| (*uuid, &stored.row))
+            .filter_map(|(uuid, kept)| Some((*uuid, kept.whole()?)))
+    }
+
+    /// Packs the rows of a table, if the database has it with the same columns.
+    pub(crate) fn pack(&mut self, packing: &rows::Packing) {
+        let mut tables = self.tables.iter_mut();
+        if let Some(table) = tables.find(|it| *it.name == *packing.table)
+            && table.schema.columns == packing.schema.columns
+        {
+            table.rows.pack_all(packing);
+        }
     }
 
     /// The identity of the last transaction that changed a row.
@@ -198,16 +210,13 @@ impl Database {
         let holds = |uuid: &Uuid, stored: &StoredRow| {
             conditions.iter().all(|c| matches(table, *uuid, stored, c))
         };
-        let check = |uuid: Uuid| {
-            table
-                .rows
-                .get(&uuid)
-                .filter(|stored| holds(&uuid, stored))
-                .map(|_| uuid)
-        };
+        let check = |uuid: Uuid| holds(&uuid, &table.rows.get(&uuid)?).then_some(uuid);
         if let Some(uuid) = condition::uuid_asked_for(conditions) {
             effort.compare(1, conditions)?;
-            return Ok(check(uuid).into_iter().collect());
+            return Ok(Vec::from_iter(match conditions {
+                [_] => table.rows.contains_key(&uuid).then_some(uuid),
+                _ => check(uuid),
+            }));
         }
         if let Some(hit) = table.find_by_index(conditions) {
             let mut candidates: Vec<Uuid> = hit.into_iter().chain(touched).collect();
@@ -217,6 +226,12 @@ impl Database {
             return Ok(candidates.into_iter().filter_map(check).collect());
         }
         effort.compare(table.rows.len(), conditions)?;
+        if conditions.is_empty() {
+            return Ok(table.rows.kept().keys().copied().collect());
+        }
+        if table.rows.is_packed() {
+            effort.unpack(table.rows.len())?;
+        }
         let rows = table.rows.iter();
         let found = rows.filter(|(uuid, stored)| holds(uuid, stored));
         Ok(found.map(|(uuid, _)| *uuid).collect())

@@ -89,10 +89,12 @@ pub use value::{Atom, AtomType, Datum, Map, Real, Set};
 pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, Tls, TlsClient};
 
 /// Items for weft's other crates, which may change in any version.
-#[cfg(feature = "io")]
 #[doc(hidden)]
 pub mod internal {
+    #[cfg(feature = "io")]
     pub use crate::connection::{await_grant, connect_to_leader, monitor_without_copy, vouch};
     pub use crate::database::fingerprint::derived;
-    pub use crate::server::{restrict, serve_derived};
+    pub use crate::database::rows::{PackedRow, Packing};
+    #[cfg(feature = "io")]
+    pub use crate::server::{pack_rows, restrict, serve_derived};
 }

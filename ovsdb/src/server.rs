@@ -37,6 +37,7 @@ use tracing::{Instrument, debug, info, info_span, warn};
 use weft_stream::{Listener, LogLimit, Passive, Stream, Tls};
 
 use crate::database::fingerprint::continued;
+use crate::database::rows::Packing;
 use crate::database::{Database, Rule};
 use crate::error::Error;
 use crate::framing::{Framer, Limits};
@@ -125,9 +126,10 @@ impl Server {
         check: impl Fn(&Row) -> Result<(), String> + Send + Sync + 'static,
     ) {
         let mut core = self.lock();
-        let rows = core.databases.iter().flat_map(|it| it.rows(table));
-        for (uuid, row) in rows {
-            if let Err(reason) = check(row) {
+        let databases = core.databases.iter();
+        let tables = databases.filter_map(|it| Some(it.table(it.table_id(table)?)));
+        for (uuid, stored) in tables.flat_map(|it| it.rows.iter()) {
+            if let Err(reason) = check(&stored.row) {
                 warn!(table, %uuid, ?reason, "a stored row has no effect");
             }
         }
@@ -224,6 +226,12 @@ pub fn serve_derived(
 /// transaction fails with `not allowed` and that text.
 pub fn restrict(server: &Server, permission: Permission) {
     server.lock().permission = Some(permission);
+}
+
+/// Lets the server keep the rows of a table in a smaller form. Clients notice no difference.
+pub fn pack_rows(server: &Server, packing: &Packing) {
+    let mut core = server.lock();
+    core.databases.iter_mut().for_each(|it| it.pack(packing));
 }
 
 impl Listening {

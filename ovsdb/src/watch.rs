@@ -16,7 +16,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::database::{
-    Database, Delta, Layout, Refusal, RowDelta, StoredRow, Table, check_condition,
+    Database, Delta, KeptRow, Layout, Refusal, RowDelta, StoredRow, Table, check_condition,
 };
 use crate::jsonrpc::write;
 use crate::monitor::MonitorTable;
@@ -187,9 +187,12 @@ impl Watch {
         };
         let tables = self.tables.iter().filter_map(|(id, of_table)| {
             let (table, columns) = (database.table(*id), of_table.initial.clone()?);
-            let rows = table.rows.iter();
-            let shown = rows.filter(|(uuid, stored)| of_table.shows(table, **uuid, stored));
-            let rows = shown.map(|(uuid, stored)| (*uuid, Some(stored.clone())));
+            let rows = table.rows.kept().iter();
+            let shown = rows.filter(|(uuid, kept)| {
+                of_table.condition.is_none()
+                    || of_table.shows(table, **uuid, &kept.open(table.rows.flag()))
+            });
+            let rows = shown.map(|(uuid, kept)| (*uuid, Some(kept.clone())));
             Some(TableRows::new(table, columns, rows.collect()))
         });
         RowUpdates::new(key, is_sparse, tables)
@@ -224,15 +227,16 @@ impl Watch {
             if of_table.condition == new.condition {
                 return None;
             }
-            let change = |(uuid, stored): (&Uuid, &StoredRow)| {
+            let change = |(uuid, kept): (&Uuid, &KeptRow)| {
+                let stored = &kept.open(table.rows.flag());
                 let was_shown = of_table.shows(table, *uuid, stored);
                 match (was_shown, new.shows(table, *uuid, stored)) {
-                    (false, true) if new.insert.is_some() => Some((*uuid, Some(stored.clone()))),
+                    (false, true) if new.insert.is_some() => Some((*uuid, Some(kept.clone()))),
                     (true, false) if new.delete.is_some() => Some((*uuid, None)),
                     _ => None,
                 }
             };
-            let rows = table.rows.iter().filter_map(change).collect();
+            let rows = table.rows.kept().iter().filter_map(change).collect();
             let columns = new.insert.clone().unwrap_or_default();
             Some(TableRows::new(table, columns, rows))
         });
@@ -248,7 +252,7 @@ impl Watch {
                 .rows
                 .iter()
                 .filter(|(uuid, stored)| of_table.shows(table, **uuid, stored));
-            rows.extend(shown.map(|(uuid, stored)| of_table.put(table, *uuid, stored)));
+            rows.extend(shown.map(|(uuid, stored)| of_table.put(table, *uuid, &stored)));
         }
         rows
     }

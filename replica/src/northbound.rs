@@ -5,9 +5,11 @@
 use std::path::{Path, PathBuf};
 
 use tokio_util::sync::CancellationToken;
+use weft_ovsdb::internal::pack_rows;
 use weft_ovsdb::{
     Access, Connection, Database, Datum, ListenOptions, Listening, Passive, Server, Stored,
 };
+use weft_schema::internal::packings;
 use weft_schema::nb;
 use weft_stream::Tls;
 
@@ -40,6 +42,7 @@ impl Northbound {
     /// The file cannot be used, or an address cannot be listened on.
     pub async fn start(config: NorthboundConfig, access: Access) -> Result<Northbound, Error> {
         let (server, cancel) = (open(config.file).await?, CancellationToken::new());
+        packings().iter().for_each(|it| pack_rows(&server, it));
         refuse_other_settings(&server, &config.listen, config.tls.as_ref());
         let options = ListenOptions {
             tls: config.tls,

@@ -20,7 +20,7 @@ use tokio::{sync::watch, time::MissedTickBehavior};
 use weft_northd::kubernetes::Client;
 use weft_operator::{UnattachedPod, internal::stranded_pods, stranded::GRACE};
 use weft_ovsdb::{Condition, Connection, Datum, Event, Function, Monitor, MonitorTable, Row, Uuid};
-use weft_schema::internal::{TextMap, live_migration::IFACE_IDS, settings::Features};
+use weft_schema::internal::{Text, TextMap, live_migration::IFACE_IDS, settings::Features};
 use weft_schema::{Table, column::Value as _, keys, nb::LogicalSwitchPort};
 
 /// Observes the ports while this replica leads. Ends with the parts that publish the leader.
@@ -38,15 +38,14 @@ pub(crate) async fn report(
         let mut pods = stranded_pods(client.clone(), &features);
         let mut tick = tokio::time::interval(INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // The first tick is immediate, and right after the start all ports are down.
-        tick.tick().await;
         let observe = async {
             loop {
+                // The first tick is immediate. A later monitor would unpack the rows of all ports,
+                // which are down during a start.
                 tick.tick().await;
                 let Some(mut rows) = RowsDown::watch(&northbound).await else {
                     continue;
                 };
-                tick.reset_immediately();
                 while rows.follow_until(tick.tick()).await {
                     let unattached = ports.observe(rows.ports(), Instant::now());
                     pods.observe(&unattached).await;
@@ -116,9 +115,15 @@ impl Ports {
 /// and hold up the transactions of new pods meanwhile.
 struct RowsDown {
     monitor: Monitor,
-    /// Whole rows, because the database shares these.
-    rows: HashMap<Uuid, Arc<Row>>,
+    rows: HashMap<Uuid, RowDown>,
     is_current: bool,
+}
+
+/// A [`Down`] that shares its texts with the database.
+struct RowDown {
+    node: Arc<str>,
+    /// Name of a pod's port. `None` for a host.
+    port: Option<Text>,
 }
 
 impl RowsDown {
@@ -156,7 +161,7 @@ impl RowsDown {
         }
         if let Event::Snapshot(changes) | Event::Changes(changes) = event {
             for change in changes {
-                match change.row {
+                match change.row.as_deref().and_then(read) {
                     Some(row) => self.rows.insert(change.uuid, row),
                     None => self.rows.remove(&change.uuid),
                 };
@@ -167,21 +172,35 @@ impl RowsDown {
     }
 
     fn ports(&self) -> impl Iterator<Item = Down> {
-        self.rows.values().filter_map(|row| read(row))
+        self.rows.values().filter_map(|RowDown { node, port }| {
+            let Some(port) = port else {
+                return Some(Down::Host(node.to_string()));
+            };
+            // Names of namespaces and pods contain no underscore. Secondary interfaces are attached
+            // together with the first one.
+            let (namespace, name) = port.split_once('_')?;
+            (!namespace.is_empty() && !name.contains('_')).then(|| {
+                Down::Pod(UnattachedPod {
+                    namespace: namespace.to_owned(),
+                    name: name.to_owned(),
+                    node: node.to_string(),
+                    is_lasting: false,
+                })
+            })
+        })
     }
 }
 
-/// Returns the port of a row. `None` for secondary interfaces, which are attached together with the
-/// first one.
-fn read(row: &Row) -> Option<Down> {
+/// Returns the port of a row. `None` unless a host or a pod lacks its interface.
+fn read(row: &Row) -> Option<RowDown> {
     let kind = row.get("type").and_then(Datum::as_str);
     if kind.is_some_and(|kind| !kind.is_empty()) {
         return None;
     }
     let options = TextMap::from_datum(row.get("options")?)?;
-    let node = options.get(keys::REQUESTED_CHASSIS)?.to_owned();
+    let node = Arc::clone(options.shared(keys::REQUESTED_CHASSIS)?);
     if options.contains_key(keys::HOST) {
-        return Some(Down::Host(node));
+        return Some(RowDown { node, port: None });
     }
     // The port of a virtual machine is not named after a pod.
     if options.contains_key(IFACE_IDS) {
@@ -192,17 +211,8 @@ fn read(row: &Row) -> Option<Down> {
     if row.get("up").and_then(Datum::as_bool).is_some() {
         return None;
     }
-    // Names of namespaces and pods contain no underscore.
-    let (namespace, name) = row.get("name")?.as_str()?.split_once('_')?;
-    let is_first = !namespace.is_empty() && !name.contains('_');
-    is_first.then(|| {
-        Down::Pod(UnattachedPod {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-            node,
-            is_lasting: false,
-        })
-    })
+    let port = Some(Text::from_datum(row.get("name")?)?);
+    Some(RowDown { node, port })
 }
 
 /// Interval between observations.

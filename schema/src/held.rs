@@ -1,7 +1,8 @@
 //! Rows as weft holds them, for the tables that have a row for each pod, Service or policy.
 //!
-//! A *held* row shares its texts with the database, and so takes a fraction of the memory of the
-//! public type, which is a view of it. One [`held_table!`] lists the columns of both.
+//! A *held* row shares its texts with other rows, and takes a fraction of the memory of the public
+//! type, which is a view of it. One [`held_table!`] lists the columns of both. A database in this
+//! process stores the same value (`internal/packing.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

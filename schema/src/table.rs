@@ -53,15 +53,10 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
 
     /// Returns the operation that inserts this row. Columns with their default are left out.
     fn insert(&self) -> Operation {
-        let row = self
-            .changes_from(&Self::default())
-            .into_iter()
-            .map(|change| (words::text(change.column), change.new))
-            .collect();
         Operation::Insert {
             table: words::text(Self::NAME),
             uuid: Some(self.uuid()),
-            row,
+            row: set_columns(self),
         }
     }
 
@@ -154,6 +149,12 @@ impl ColumnChange {
             new,
         })
     }
+}
+
+/// Returns the columns of a row that do not have their default.
+pub(crate) fn set_columns<T: Table>(row: &T) -> Row {
+    let changes = row.changes_from(&T::default()).into_iter();
+    changes.map(|it| (words::text(it.column), it.new)).collect()
 }
 
 /// Insert first: otherwise a set that must not be empty could be empty between the two mutations.

@@ -1,18 +1,22 @@
 //! Types for columns of text that share their memory with the database's row.
 //!
 //! `String`, `BTreeSet` and `BTreeMap` copy each text, and the smallest tree takes 280 to 540
-//! bytes. These types read like them, but a conversion from or to a row only counts a reference.
+//! bytes. These types read like them, but a conversion from or to a row copies no text.
 //!
 //! Invariant: sets and maps contain only strings.
+
+mod map;
 
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use weft_ovsdb::{Atom, AtomType, BaseType, ColumnType, Datum, Map, Set};
+use weft_ovsdb::{Atom, AtomType, BaseType, ColumnType, Datum, Set};
 
 use crate::column::{AtomValue, Shape, Value};
+
+pub use map::TextMap;
 
 /// A string.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,10 +25,6 @@ pub struct Text(Arc<str>);
 /// A sorted set of strings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TextSet(Set);
-
-/// A sorted map from string to string.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TextMap(Map);
 
 impl Text {
     /// Like `from`, but does not copy a word that most rows contain.
@@ -71,68 +71,6 @@ impl TextSet {
     }
 }
 
-impl TextMap {
-    /// Returns the value of a key.
-    #[must_use]
-    pub fn get(&self, key: &str) -> Option<&str> {
-        self.shared(key).map(|it| &**it)
-    }
-
-    /// Returns the value of a key, for callers that keep it.
-    #[must_use]
-    pub fn shared(&self, key: &str) -> Option<&Arc<str>> {
-        let pairs = self.0.as_slice();
-        let at = match pairs.len() {
-            // A key of another length is not even read.
-            ..=SCANNED_MAX => pairs.iter().position(|it| it.0.as_str() == Some(key)),
-            _ => (pairs.binary_search_by(|it| it.0.as_str().cmp(&Some(key)))).ok(),
-        };
-        match pairs.get(at?)? {
-            (_, Atom::String(value)) => Some(value),
-            _ => None,
-        }
-    }
-
-    /// Returns whether a key has a value.
-    #[must_use]
-    pub fn contains_key(&self, key: &str) -> bool {
-        self.shared(key).is_some()
-    }
-
-    /// Like [`keys::is_true`](crate::keys::is_true).
-    #[must_use]
-    pub fn is_true(&self, key: &str) -> bool {
-        self.get(key)
-            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
-    }
-
-    /// Returns the pairs in the order of their keys.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
-        let pairs = self.0.as_slice().iter();
-        pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()))
-    }
-
-    /// Returns the keys in order.
-    pub fn keys(&self) -> impl Iterator<Item = &str> + Clone {
-        self.iter().map(|(key, _)| key)
-    }
-
-    /// Returns the values in the order of their keys.
-    pub fn values(&self) -> impl Iterator<Item = &str> + Clone {
-        self.iter().map(|(_, value)| value)
-    }
-
-    /// Sets the value of a key. Copies the list of pairs.
-    pub fn insert(&mut self, key: &str, value: impl Into<Arc<str>>) {
-        self.0.insert(word(key), Atom::String(value.into()));
-    }
-
-    /// Removes a key. Copies the list of pairs.
-    pub fn remove(&mut self, key: &str) {
-        self.0.remove(&word(key));
-    }
-}
-
 impl<T: Into<Arc<str>>> From<T> for Text {
     fn from(text: T) -> Text {
         Text(text.into())
@@ -147,14 +85,6 @@ impl<T: Into<Arc<str>>> FromIterator<T> for TextSet {
                 .map(|it| Atom::String(it.into()))
                 .collect(),
         )
-    }
-}
-
-/// If several pairs have the same key, the last one counts.
-impl<K: AsRef<str>, V: Into<Arc<str>>> FromIterator<(K, V)> for TextMap {
-    fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> TextMap {
-        let atoms = |(key, value): (K, V)| (word(key.as_ref()), Atom::String(value.into()));
-        TextMap(pairs.into_iter().map(atoms).collect())
     }
 }
 
@@ -230,37 +160,6 @@ impl Value for TextSet {
     }
 }
 
-impl Value for TextMap {
-    const SHAPE: Shape = Shape::Map;
-
-    fn column_type() -> ColumnType {
-        let text = || BaseType::new(AtomType::String);
-        ColumnType::map(text(), text())
-    }
-
-    fn from_datum(datum: &Datum) -> Option<TextMap> {
-        match datum {
-            Datum::Map(map) if map.keys().chain(map.values()).all(is_text) => {
-                Some(TextMap(map.clone()))
-            }
-            // Some messages write an empty map as an empty set.
-            Datum::Set(set) if set.is_empty() => Some(TextMap::default()),
-            _ => None,
-        }
-    }
-
-    fn to_datum(&self) -> Datum {
-        Datum::Map(self.0.clone())
-    }
-}
-
 fn is_text(atom: &Atom) -> bool {
     atom.as_str().is_some()
 }
-
-fn word(key: &str) -> Atom {
-    Atom::String(crate::words::text(key))
-}
-
-/// Most pairs of a map in which a scan is faster than a binary search.
-const SCANNED_MAX: usize = 32;

@@ -1,6 +1,7 @@
 //! Words that most rows contain, such as the keys of a pod's `external_ids`. A process stores each
 //! of them once.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use crate::keys;
@@ -10,13 +11,26 @@ pub(crate) fn text(text: &str) -> Arc<str> {
     // Few words have the same length, so comparing them is faster than hashing the text.
     static BY_LENGTH: LazyLock<[Vec<Arc<str>>; LENGTHS]> = LazyLock::new(|| {
         std::array::from_fn(|length| {
-            let words = COMMON.iter().chain(NAMES).filter(|it| it.len() == length);
-            words.copied().map(Arc::from).collect()
+            let words = all().filter(|it| it.len() == length);
+            words.map(Arc::from).collect()
         })
     });
     let mut words = BY_LENGTH.get(text.len()).into_iter().flatten();
     let word = words.find(|it| ***it == *text);
     word.map_or_else(|| text.into(), Arc::clone)
+}
+
+/// Returns the keys that most maps of rows have, sorted.
+pub(crate) fn usual_keys() -> &'static [Arc<str>] {
+    static SORTED: LazyLock<Vec<Arc<str>>> = LazyLock::new(|| {
+        let keys = BTreeSet::from_iter(KEYS.iter().copied());
+        keys.into_iter().map(text).collect()
+    });
+    &SORTED
+}
+
+fn all() -> impl Iterator<Item = &'static str> {
+    VALUES.iter().chain(KEYS).chain(NAMES).copied()
 }
 
 /// All words are shorter than this, in bytes.
@@ -44,25 +58,32 @@ const NAMES: &[&str] = &[
     "vips",
 ];
 
-/// Words in the rows of pods, Services and policies.
-const COMMON: &[&str] = &[
+/// Values in the rows of pods, Services and policies.
+const VALUES: &[&str] = &[
     "",
     "allow-related",
-    "apply-after-lb",
     "drop",
     "from-lport",
-    "hairpin_snat_ip",
-    "reject",
+    keys::OWNER_NORTHD,
     "tcp",
     "to-lport",
     "true",
+];
+
+// A map has a bit for each key, and a bit that stands for none.
+const _: () = assert!(KEYS.len() < u32::BITS as usize);
+
+/// Keys of the maps in those rows.
+const KEYS: &[&str] = &[
+    "apply-after-lb",
+    "hairpin_snat_ip",
+    "reject",
     keys::ADDRESSES,
     keys::GATEWAYS,
     keys::IDENTITY,
     keys::IFACE_ID_VER,
     keys::NAMESPACE,
     keys::OWNER,
-    keys::OWNER_NORTHD,
     keys::POD,
     keys::POLICY,
     keys::REQUESTED_CHASSIS,
@@ -72,6 +93,7 @@ const COMMON: &[&str] = &[
     keys::SERVICE,
     keys::UID,
     crate::internal::WORKLOAD,
+    crate::internal::cover::OPTION,
 ];
 
 #[cfg(test)]
@@ -80,8 +102,8 @@ mod tests {
 
     #[test]
     fn every_common_word_is_shared_and_no_other_text() {
-        for word in COMMON.iter().chain(NAMES) {
-            assert_eq!(&*text(word), *word);
+        for word in all() {
+            assert_eq!(&*text(word), word);
             assert!(Arc::ptr_eq(&text(word), &text(word)), "{word}");
         }
         for other in ["nam", "nami", &"x".repeat(LENGTHS)] {

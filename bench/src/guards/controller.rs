@@ -36,7 +36,7 @@ struct Controller {
 #[test]
 fn a_further_pod_takes_no_more_of_the_controller_than_its_budget() {
     // Bytes and allocations, about 5 % above the counts.
-    let budgets = [("cluster", [725, 13]), ("chassis", [580, 73])];
+    let budgets = [("cluster", [725, 14]), ("chassis", [520, 73])];
     // Twice the size, so that hash tables are equally full.
     let [small, large] = [NODES, 2 * NODES].map(costs);
     let pods = u64::from(NODES) * u64::from(PODS);

@@ -19,10 +19,10 @@ use weft_controller::session::ledger::Ledger;
 use weft_inspect::Observer;
 use weft_northd::index::{Config, HostConfig, Object};
 use weft_northd::internal::{Resource, Row, Trial};
-use weft_ovsdb::{Database, Operation, RowChange};
-use weft_schema::internal::RowUpdate;
+use weft_ovsdb::{Connection, Database, Operation, RowChange, Server, internal::pack_rows};
 use weft_schema::internal::settings::Features;
-use weft_schema::{keys, nb};
+use weft_schema::internal::{RowUpdate, packings};
+use weft_schema::{Table as _, keys, nb};
 
 use super::{pod, policy_from, service};
 use crate::compile::OPTIONS;
@@ -43,11 +43,11 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [2_670, 152]),
-        ("rows", [915, 47]),
+        ("northd", [2_300, 152]),
+        ("rows", [225, 64]),
         ("observer", [770, 10]),
-        ("compiler", [5_400, 308]),
-        ("ledgers", [450, 1]),
+        ("compiler", [5_020, 308]),
+        ("ledgers", [225, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
     let [small, large] = [NAMESPACES, 2 * NAMESPACES].map(costs);
@@ -169,16 +169,29 @@ fn translate(namespaces: usize, pods: usize) -> (Trial, Vec<Row>) {
 
 /// Writes the rows to a database. Returns it, and the compiler's inputs for its rows, for the nodes
 /// and for the interfaces of all ports.
-fn store(rows: &[Row]) -> (Database, Vec<Update>) {
-    let mut database = Database::new(nb::database_schema());
+fn store(rows: &[Row]) -> (Server, Vec<Update>) {
+    let server = Server::new(vec![Database::new(nb::database_schema())]);
+    packings().iter().for_each(|it| pack_rows(&server, it));
     let insert = |row: &Row| {
         let RowChange { table, uuid, row } = row.to_change();
         let (uuid, row) = (Some(uuid), (*row.unwrap()).clone());
         Operation::Insert { table, uuid, row }
     };
-    database
-        .transact(&Vec::from_iter(rows.iter().map(insert)))
+    let connection = Connection::local(&server, nb::DATABASE);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
         .unwrap();
+    let transact = |operations| runtime.block_on(connection.transact(operations)).unwrap();
+    transact(Vec::from_iter(rows.iter().map(insert)));
+    // The history has a limit in bytes, which only a small cluster stays below. This row ends it.
+    let name = "x".repeat(2 << 20);
+    let large = nb::AddressSet {
+        uuid: uuid::Uuid::max(),
+        name,
+        ..Default::default()
+    };
+    transact(vec![large.insert()]);
+    transact(vec![nb::AddressSet::delete(large.uuid)]);
     let mut inputs = Vec::from_iter((0..PODS).map(|number| {
         let node = Node {
             encap_ip: [172, 16, 0, u8::try_from(number).unwrap()].into(),
@@ -200,7 +213,7 @@ fn store(rows: &[Row]) -> (Database, Vec<Update>) {
             inputs.push(Update::Binding(port.name.shared(), Some(binding)));
         }
     }
-    (database, inputs)
+    (server, inputs)
 }
 
 /// Returns the ledger of a switch that was empty, and has got these flows.

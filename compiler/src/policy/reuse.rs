@@ -176,7 +176,7 @@ impl Holder {
                 true => Uuid::nil(),
                 false => routers.min().unwrap_or(port.switch),
             },
-            may_run: port.is_covered && !row.options.is_true(cover::OPTION),
+            may_run: port.is_covered && cover::is_unreported(row),
             owner: FxBuildHasher.hash_one((&row.name, row.options.get(keys::IFACE_ID_VER))),
             addresses: port.ips().map(|(_, ip)| ip).collect(),
         })

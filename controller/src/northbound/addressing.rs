@@ -128,13 +128,13 @@ mod tests {
             ("10.2.0.5 fd00::5", "10.2.0.5/24 fd00::5/64"),
             ("dynamic", "10.1.0.9/16"),
         ] {
-            let port = PortRow {
+            let mut port = PortRow {
                 addresses: [format!("0a:00:00:00:00:05 {written}")]
                     .into_iter()
                     .collect(),
-                dynamic_addresses: Some("0a:00:00:00:00:05 10.1.0.9".into()),
                 ..PortRow::default()
             };
+            port.dynamic_addresses = Some("0a:00:00:00:00:05 10.1.0.9".into());
             assert_eq!(derive(&port, Some(&switch), Vec::new).addresses, expected);
         }
     }

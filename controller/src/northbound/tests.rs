@@ -1,6 +1,6 @@
 //! Changes for the compiler when a database disconnects, returns, or returns empty.
 
-use weft_ovsdb::Set;
+use weft_ovsdb::{Row, Set};
 use weft_schema::nb::LogicalRouter;
 
 use super::*;
@@ -156,6 +156,19 @@ fn a_row_of_an_optional_table_is_passed_on_and_counts_as_deleted_while_it_is_inv
         apply(Row::default().with("priority", "x")),
         (vec![false], 1)
     );
+}
+
+#[test]
+fn no_interface_may_claim_a_port_before_its_node_has_reported_it() {
+    let mut northbound = Northbound::default();
+    for (is_covered, is_claimable) in [("false", false), ("true", true), ("false", false)] {
+        let options = weft_ovsdb::Datum::from_iter([(cover::OPTION, is_covered)]);
+        let mut port = row(PortRow::NAME, 1, "shop_web");
+        port.row = (port.row).map(|it| Row::clone(&it).with("options", options).into());
+        let terms = northbound.apply_event(Event::Changes(vec![port])).terms;
+        let last = terms.last().and_then(|(_, terms)| terms.as_ref());
+        assert_eq!(last.is_some(), is_claimable);
+    }
 }
 
 /// Returns the change of a port with this value of `up`.

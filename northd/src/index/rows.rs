@@ -213,6 +213,10 @@ impl Rows {
             }
             changes.push(Delta { uuid, old, new });
         }
+        // Insertions in ascending order leave the nodes of a tree half empty.
+        if changes.len() > self.rows.len() / 2 {
+            self.rows = std::mem::take(&mut self.rows).into_iter().collect();
+        }
         changes
     }
 }

@@ -22,7 +22,7 @@ impl Database {
         let mut strong: HashMap<RowKey, u32> = HashMap::new();
         let mut weak: BTreeMap<(RowKey, RowKey), u32> = BTreeMap::new();
         for (id, table) in self.tables.iter().enumerate() {
-            for (uuid, stored) in &table.rows {
+            for (uuid, stored) in table.rows.iter() {
                 let key = (id, *uuid);
                 audit_row(table, *uuid, &stored.row, &mut flaws);
                 for (target, kind) in references(table, &stored.row) {
@@ -49,7 +49,7 @@ impl Database {
             }
         }
         for (id, table) in self.tables.iter().enumerate() {
-            for uuid in table.rows.keys() {
+            for uuid in table.rows.kept().keys() {
                 if !table.schema.is_root && !strong.contains_key(&(id, *uuid)) {
                     flaws.push(format!("nothing references {} row {uuid}", table.name));
                 }

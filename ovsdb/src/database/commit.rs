@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use crate::database::rows::fill_nodes;
 use crate::database::table::{IndexKey, ReferenceColumn};
 use crate::database::transaction::Transaction;
 use crate::database::{Delta, Refusal, RowDelta, RowKey, StoredRow};
@@ -56,8 +57,12 @@ impl Transaction<'_> {
         Ok(self.apply(counts))
     }
 
-    fn current(&self, key: RowKey) -> Option<&StoredRow> {
+    fn current(&self, key: RowKey) -> Option<StoredRow> {
         self.database.table(key.0).rows.get(&key.1)
+    }
+
+    fn exists(&self, key: RowKey) -> bool {
+        self.database.table(key.0).rows.contains_key(&key.1)
     }
 
     /// Brings the counts up to date with the rows as they are now.
@@ -67,7 +72,8 @@ impl Transaction<'_> {
             if references.is_empty() {
                 continue;
             }
-            let new = self.current(*key).map(|stored| &stored.row);
+            let new = self.current(*key).map(|stored| stored.row);
+            let new = new.as_ref();
             let old = match counts.counted.get(key) {
                 Some(counted) => counted.as_ref(),
                 None => before.as_ref().map(|old| &old.row),
@@ -126,7 +132,7 @@ impl Transaction<'_> {
         let lost = counts.strong.iter().filter(|(_, change)| **change < 0);
         let garbage: BTreeSet<RowKey> = (self.before.keys().chain(lost.map(|(key, _)| key)))
             .filter(|key| !self.database.table(key.0).schema.is_root)
-            .filter(|key| self.strong_count(counts, **key) <= 0 && self.current(**key).is_some())
+            .filter(|key| self.strong_count(counts, **key) <= 0 && self.exists(**key))
             .copied()
             .collect();
         garbage.iter().for_each(|key| self.write(*key, None));
@@ -137,7 +143,7 @@ impl Transaction<'_> {
     fn missing(&self, counts: &Counts) -> Vec<RowKey> {
         let referenced = (counts.strong.keys()).chain(counts.weak.keys().map(|(target, _)| target));
         let all = self.before.keys().chain(referenced).copied();
-        all.filter(|key| self.current(*key).is_none()).collect()
+        all.filter(|key| !self.exists(*key)).collect()
     }
 
     fn check_strong(&self, counts: &Counts, missing: &[RowKey]) -> Result<(), Refusal> {
@@ -244,10 +250,10 @@ impl Transaction<'_> {
         let database = &mut *self.database;
         self.before.retain(|(table, uuid), before| {
             let rows = &mut database.table_mut(*table).rows;
-            match (before, rows.get_mut(uuid)) {
+            match (before, rows.get(uuid)) {
                 (None, None) => false,
                 (Some(before), Some(now)) if before.row == now.row => {
-                    *now = before.clone();
+                    rows.set(*uuid, Some(before.clone()));
                     false
                 }
                 _ => true,
@@ -276,8 +282,9 @@ impl Transaction<'_> {
 
     /// Returns whether a row has come, gone, or got other values in an index.
     fn is_moved(&self, key: RowKey) -> bool {
-        let (table, new) = (self.database.table(key.0), self.current(key));
-        (self.before.get(&key)).is_some_and(|old| !table.are_indexed_alike(old.as_ref(), new))
+        let table = self.database.table(key.0);
+        (self.before.get(&key))
+            .is_some_and(|old| !table.are_indexed_alike(old.as_ref(), self.current(key).as_ref()))
     }
 
     fn check_indexes(&self) -> Result<(), Refusal> {
@@ -313,7 +320,8 @@ impl Transaction<'_> {
     /// The error for two rows with the same values in an index, in Open vSwitch's words.
     fn duplicate(&self, id: usize, columns: &[Arc<str>], one: Uuid, other: Uuid) -> Refusal {
         let table = self.database.table(id);
-        let row = |uuid: Uuid| table.rows.get(&uuid).map(|stored| &stored.row);
+        let both = [one, other].map(|uuid| table.rows.get(&uuid));
+        let row = |uuid: Uuid| Some(&both.get(usize::from(uuid == other))?.as_ref()?.row);
         let values = |uuid: Uuid| -> Option<Vec<&Datum>> {
             let row = row(uuid)?;
             let columns = table.schema.columns.keys();
@@ -376,19 +384,27 @@ impl Transaction<'_> {
                 None => strong.remove(&uuid),
             };
         }
+        let weak = counts.weak.len();
         for (pair, change) in counts.weak {
             match changed_count(database.weak.get(&pair), change) {
                 Some(count) => database.weak.insert(pair, count),
                 None => database.weak.remove(&pair),
             };
         }
+        fill_nodes(&mut database.weak, weak);
         // All old index entries are removed before any new one is added, because rows may swap
         // values.
         let rows = Vec::from_iter(before.into_iter().map(|(key, old)| {
-            let table = database.table(key.0);
-            let new = table.rows.get(&key.1).cloned();
+            let table = database.table_mut(key.0);
+            let new = table.rows.pack(key.1, old.as_ref());
             RowDelta::new(key, table.layout.clone(), old, new)
         }));
+        for of_table in rows.chunk_by(|one, other| one.table == other.table) {
+            if let Some(first) = of_table.first() {
+                let added = of_table.iter().filter(|it| it.old.is_none()).count();
+                database.table_mut(first.table).rows.fill_nodes(added);
+            }
+        }
         let is_moved = |it: &&RowDelta| {
             !it.layout
                 .are_indexed_alike(it.old.as_ref(), it.new.as_ref())

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::database::{Layout, RowKey, StoredRow};
 use crate::row::Row;
-use crate::value::Datum;
+use crate::value::{Atom, Datum};
 
 /// The rows that one transaction, or several in a row, changed.
 #[derive(Debug)]
@@ -77,7 +77,13 @@ impl RowDelta {
             }),
             _ => 0,
         };
-        changed.fold(
+        // The table has no copy of an unpacked row, except for its texts.
+        let both = self.old.iter().chain(&self.new);
+        let unpacked = both
+            .filter(|it| it.packed.is_some())
+            .flat_map(|it| &*it.row);
+        let unpacked = unpacked.map(|(_, it)| it.len().saturating_mul(size_of::<[Atom; 2]>()));
+        changed.chain(unpacked).fold(
             whole.saturating_add(size_of::<RowDelta>()),
             usize::saturating_add,
         )

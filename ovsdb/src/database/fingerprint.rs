@@ -79,11 +79,11 @@ impl Fingerprint {
             old.extend(rows.map(|(uuid, row)| ((table, *uuid), Some(row))));
         }
         let changed = missed.rows.iter();
-        old.extend(changed.map(|it| ((it.table, it.uuid), it.old.as_ref())));
+        old.extend(changed.map(|it| ((it.table, it.uuid), it.old.clone())));
         let rows = old.into_iter().map(|(key, old)| {
             let table = database.table(key.0);
-            let old = old.map(|it| self.with_unknown_counters(&table.name, it));
-            let new = table.rows.get(&key.1).cloned();
+            let old = old.map(|it| self.with_unknown_counters(&table.name, &it));
+            let new = table.rows.get(&key.1);
             RowDelta::new(key, table.layout.clone(), old, new)
         });
         Some(Delta::merged(missed.id, rows.collect()))
@@ -105,10 +105,8 @@ impl Fingerprint {
     /// them all.
     fn with_unknown_counters(self, table: &str, stored: &StoredRow) -> StoredRow {
         let forget = |row: Row, column| row.with(column, i64::MIN);
-        StoredRow {
-            row: Arc::new(self.counters(table).fold(Row::clone(&stored.row), forget)),
-            version: stored.version,
-        }
+        let row = self.counters(table).fold(Row::clone(&stored.row), forget);
+        StoredRow::new(row, stored.version)
     }
 
     fn counters(self, table: &str) -> impl Iterator<Item = &'static str> {

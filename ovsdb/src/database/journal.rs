@@ -34,7 +34,7 @@ impl From<Refusal> for ReplayError {
     }
 }
 
-/// All rows of a database, shared with it, so that they can be written while the database changes.
+/// All rows of a database, so that they can be written while the database changes.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     schema: Arc<DatabaseSchema>,
@@ -121,7 +121,7 @@ impl Database {
                 let at = |problem: String| ReplayError(format!("{name} row {uuid}: {problem}"));
                 let uuid = notation::uuid_from_str(uuid).ok_or_else(|| at("no UUID".to_owned()))?;
                 let key = (table, uuid);
-                let stored = transaction.database.table(table).rows.get(&uuid).cloned();
+                let stored = transaction.database.table(table).rows.get(&uuid);
                 let row = match (row, stored) {
                     (Value::Null, None) => {
                         return Err(at("is deleted, but did not exist".to_owned()));
@@ -157,19 +157,19 @@ impl Database {
     pub(crate) fn convert(&self, mut database: Database) -> Result<Converted, ReplayError> {
         let mut dropped = Vec::new();
         let mut transaction = Transaction::new(&mut database);
-        for old in self.tables.iter().filter(|table| !table.rows.is_empty()) {
+        for old in self.tables.iter().filter(|table| table.rows.len() > 0) {
             let Some(id) = transaction.database.table_id(&old.name) else {
                 dropped.push(format!("table {} ({} rows)", old.name, old.rows.len()));
                 continue;
             };
             let schema = transaction.database.table(id).schema.clone();
             for (name, column) in &old.schema.columns {
-                let is_used = || old.rows.values().any(|row| row.row.get(name).is_some());
+                let is_used = || old.rows.iter().any(|(_, it)| it.row.get(name).is_some());
                 if schema.column(name).is_none() && !column.ephemeral && is_used() {
                     dropped.push(format!("column {name} of table {}", old.name));
                 }
             }
-            for (uuid, stored) in &old.rows {
+            for (uuid, stored) in old.rows.iter() {
                 let mut row = Row::new();
                 for name in old.schema.columns.keys() {
                     let Some(column) = schema.column(name) else {

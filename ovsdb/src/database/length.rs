@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::database::{StoredRow, Table};
+use crate::database::{KeptRow, Table};
 use crate::value::{Atom, Datum};
 
 /// Length, in bytes, of rows with these columns in an answer to a `select`. `None` means all
 /// columns.
 pub(super) fn of_rows(
     table: &Table,
-    rows: &[(Uuid, StoredRow)],
+    rows: &[(Uuid, KeptRow)],
     columns: Option<&[Arc<str>]>,
 ) -> usize {
     let is_selected = |column: &str| {
@@ -35,8 +35,9 @@ pub(super) fn of_rows(
                 .saturating_add(PUNCTUATION)
                 .saturating_add(value)
         })
-        .max(size_of::<(Uuid, StoredRow)>());
-    rows.iter().fold(0, |sum, (_, stored)| {
+        .max(size_of::<(Uuid, KeptRow)>());
+    rows.iter().fold(0, |sum, (_, kept)| {
+        let stored = kept.open(table.rows.flag());
         let columns = stored.row.iter().filter(|(column, _)| is_selected(column));
         columns
             .map(|(_, datum)| of_datum(datum))
@@ -131,6 +132,7 @@ mod tests {
             let table = database.table(database.table_id("Zoo").expect("a table"));
             let rows: Vec<_> = table
                 .rows
+                .kept()
                 .iter()
                 .map(|(uuid, row)| (*uuid, row.clone()))
                 .collect();
@@ -154,7 +156,11 @@ mod tests {
         zoo.transact(json!([insert, insert]));
         let database = zoo.core.database(0);
         let table = database.table(database.table_id("Zoo").expect("a table"));
-        let rows = table.rows.iter().map(|(uuid, row)| (*uuid, row.clone()));
+        let rows = table
+            .rows
+            .kept()
+            .iter()
+            .map(|(uuid, row)| (*uuid, row.clone()));
         let rows: Vec<_> = rows.collect();
         let memory = std::mem::size_of_val(&*rows);
         assert!(super::of_rows(table, &rows, Some(&[])) >= memory);

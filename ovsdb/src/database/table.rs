@@ -7,6 +7,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::database::RowKey;
+use crate::database::rows::{Rows, StoredRow};
 use crate::operation::{Condition, Function};
 use crate::row::Row;
 use crate::schema::{BaseType, Misfit, RefType, TableSchema};
@@ -16,7 +17,7 @@ use crate::value::{Atom, Datum};
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) layout: Arc<Layout>,
-    pub(crate) rows: BTreeMap<Uuid, StoredRow>,
+    pub(crate) rows: Rows,
     /// Number of strong references to a row, except from itself. A row without any is not in the
     /// map.
     pub(crate) strong: HashMap<Uuid, u32>,
@@ -58,13 +59,6 @@ impl Deref for Table {
 /// The columns of a table and their defaults. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Defaults(Arc<BTreeMap<Arc<str>, Datum>>);
-
-/// A row and its `_version`, which is the identity of the transaction that last changed it.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StoredRow {
-    pub(crate) row: Arc<Row>,
-    pub(crate) version: Uuid,
-}
 
 /// A column with references as keys, values or both.
 #[derive(Clone, Debug)]
@@ -109,7 +103,7 @@ impl Table {
         };
         Table {
             layout: Arc::new(layout),
-            rows: BTreeMap::new(),
+            rows: Rows::default(),
             strong: HashMap::new(),
             indexes: schema.indexes.iter().map(|_| HashMap::new()).collect(),
         }

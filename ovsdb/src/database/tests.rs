@@ -439,7 +439,7 @@ pub(super) fn audit(database: &Database) {
     let mut strong: BTreeMap<RowKey, u32> = BTreeMap::new();
     let mut weak: BTreeMap<(RowKey, RowKey), u32> = BTreeMap::new();
     for (id, table) in database.tables.iter().enumerate() {
-        for (uuid, stored) in &table.rows {
+        for (uuid, stored) in table.rows.iter() {
             for column in &table.references {
                 for (target, kind, to) in column.of(table.value(&stored.row, &column.column)) {
                     let exists = database.table(target).rows.contains_key(&to);

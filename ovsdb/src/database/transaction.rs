@@ -10,7 +10,8 @@ use uuid::Uuid;
 
 use crate::database::effort::Effort;
 use crate::database::{
-    Database, Defaults, Delta, RowKey, Rule, StoredRow, Table, condition, length, mutation, next_id,
+    Database, Defaults, Delta, Flag, KeptRow, RowKey, Rule, StoredRow, Table, condition, length,
+    mutation, next_id,
 };
 use crate::error::TransactionError;
 use crate::operation::{Condition, Mutation, Operation, OperationResult, Until};
@@ -50,7 +51,8 @@ pub(crate) enum Output {
     /// Rows of a `select`, with everything that is needed to write them later.
     Rows {
         /// Complete rows.
-        rows: Vec<(Uuid, StoredRow)>,
+        rows: Vec<(Uuid, KeptRow)>,
+        flag: Flag,
         /// The requested columns. `None` means all.
         columns: Option<Vec<Arc<str>>>,
         /// Defaults of the table's columns.
@@ -236,6 +238,7 @@ impl<'d> Transaction<'d> {
                 }
                 Ok(Output::Rows {
                     rows,
+                    flag: schema.rows.flag().clone(),
                     columns: columns.clone(),
                     defaults: schema.defaults.clone(),
                     bytes,
@@ -388,6 +391,7 @@ impl<'d> Transaction<'d> {
             };
             let new = change(schema, &stored.row, &self.effort)?;
             if new != *stored.row {
+                self.before.entry((table, uuid)).or_insert(Some(stored));
                 self.write((table, uuid), Some(new));
             }
         }
@@ -398,9 +402,9 @@ impl<'d> Transaction<'d> {
         &self,
         table: usize,
         conditions: &[Condition],
-    ) -> Result<Vec<(Uuid, StoredRow)>, Refusal> {
+    ) -> Result<Vec<(Uuid, KeptRow)>, Refusal> {
         let uuids = self.find(table, conditions)?;
-        let rows = &self.database.table(table).rows;
+        let rows = self.database.table(table).rows.kept();
         Ok(uuids
             .into_iter()
             .filter_map(|uuid| Some((uuid, rows.get(&uuid)?.clone())))
@@ -446,7 +450,10 @@ impl<'d> Transaction<'d> {
             .map(|row| values(row, Uuid::nil(), Uuid::nil()))
             .collect();
         let mut seen = BTreeSet::new();
-        for (uuid, stored) in found.iter().filter_map(|it| schema.rows.get_key_value(it)) {
+        for (uuid, stored) in found
+            .iter()
+            .filter_map(|it| Some((it, schema.rows.get(it)?)))
+        {
             let row = values(&stored.row, *uuid, stored.version);
             if !expected.contains(&row) {
                 return Ok(false);
@@ -476,17 +483,9 @@ impl<'d> Transaction<'d> {
         WRITES.set(WRITES.get() + 1);
         let id = self.id;
         let rows = &mut self.database.table_mut(key.0).rows;
-        let old = match row {
-            Some(row) => rows.insert(
-                key.1,
-                StoredRow {
-                    row: Arc::new(row),
-                    version: id,
-                },
-            ),
-            None => rows.remove(&key.1),
-        };
-        self.before.entry(key).or_insert(old);
+        let old = rows.set(key.1, row.map(|it| StoredRow::new(it, id)));
+        let old = || old.map(|it| it.open(rows.flag()));
+        self.before.entry(key).or_insert_with(old);
     }
 
     fn check_columns(&self, table: usize, columns: Option<&[Arc<str>]>) -> Result<(), Refusal> {
@@ -535,11 +534,7 @@ impl Drop for Transaction<'_> {
             return;
         }
         for ((table, uuid), before) in std::mem::take(&mut self.before) {
-            let rows = &mut self.database.table_mut(table).rows;
-            match before {
-                Some(stored) => rows.insert(uuid, stored),
-                None => rows.remove(&uuid),
-            };
+            self.database.table_mut(table).rows.set(uuid, before);
         }
     }
 }
@@ -551,9 +546,14 @@ impl Output {
             Output::Inserted(uuid) => OperationResult::Inserted(uuid),
             Output::Count(count) => OperationResult::Count(count),
             Output::Empty => OperationResult::Empty,
-            Output::Rows { rows, columns, .. } => OperationResult::Rows(
+            Output::Rows {
+                rows,
+                flag,
+                columns,
+                ..
+            } => OperationResult::Rows(
                 rows.into_iter()
-                    .map(|(uuid, stored)| (uuid, project(&stored.row, columns.as_deref())))
+                    .map(|(uuid, kept)| (uuid, project(&kept.open(&flag).row, columns.as_deref())))
                     .collect(),
             ),
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::database::{Defaults, Output, Refusal, StoredRow, column_value};
+use crate::database::{Defaults, Flag, KeptRow, Output, Refusal, column_value};
 use crate::jsonrpc::write;
 use crate::server::core::Outcome;
 use crate::server::outbox::Pieces;
@@ -32,7 +32,8 @@ pub(crate) struct Results {
 /// Rows of a `select`. Rows that are equal in all requested columns appear once.
 #[derive(Debug)]
 struct Rows {
-    rows: std::vec::IntoIter<(Uuid, StoredRow)>,
+    rows: std::vec::IntoIter<(Uuid, KeptRow)>,
+    flag: Flag,
     columns: Vec<Arc<str>>,
     defaults: Defaults,
     /// The rows that were written. `None` if no two rows can be equal.
@@ -78,13 +79,14 @@ impl Pieces for Results {
                 Output::Empty => write(out, separator, &json!({})),
                 Output::Rows {
                     rows,
+                    flag,
                     columns,
                     defaults,
                     ..
                 } => {
                     out.extend_from_slice(separator);
                     out.extend_from_slice(b"{\"rows\":[");
-                    self.rows = Some(Rows::new(rows, columns, defaults));
+                    self.rows = Some(Rows::new((rows, flag), columns, defaults));
                 }
             }
         } else if let Some(refusal) = self.refusal.take() {
@@ -105,7 +107,7 @@ impl Pieces for Results {
 
 impl Rows {
     fn new(
-        rows: Vec<(Uuid, StoredRow)>,
+        (rows, flag): (Vec<(Uuid, KeptRow)>, Flag),
         columns: Option<Vec<Arc<str>>>,
         defaults: Defaults,
     ) -> Rows {
@@ -117,6 +119,7 @@ impl Rows {
         let is_distinct = columns.iter().any(|column| &**column == "_uuid");
         Rows {
             rows: rows.into_iter(),
+            flag,
             columns,
             defaults,
             seen: (!is_distinct).then(HashSet::new),
@@ -127,7 +130,8 @@ impl Rows {
 
 impl Pieces for Rows {
     fn write_next(&mut self, out: &mut Vec<u8>) -> bool {
-        for (uuid, stored) in self.rows.by_ref() {
+        for (uuid, kept) in self.rows.by_ref() {
+            let stored = kept.open(&self.flag);
             if let Some(seen) = &mut self.seen {
                 let value =
                     |column| column_value(&self.defaults, uuid, &stored, column).into_owned();

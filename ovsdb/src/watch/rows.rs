@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use uuid::Uuid;
 
-use crate::database::{Defaults, StoredRow, Table, column_value};
+use crate::database::{Defaults, Flag, KeptRow, StoredRow, Table, column_value};
 use crate::jsonrpc::write;
 use crate::server::outbox::Pieces;
 
@@ -33,9 +33,10 @@ pub(crate) struct RowUpdates {
 pub(super) struct TableRows {
     name: Arc<str>,
     defaults: Defaults,
+    flag: Flag,
     columns: Vec<Arc<str>>,
     /// `None` for a row that is no longer shown.
-    rows: std::vec::IntoIter<(Uuid, Option<StoredRow>)>,
+    rows: std::vec::IntoIter<(Uuid, Option<KeptRow>)>,
 }
 
 impl RowUpdates {
@@ -64,11 +65,12 @@ impl TableRows {
     pub(super) fn new(
         table: &Table,
         columns: Vec<Arc<str>>,
-        rows: Vec<(Uuid, Option<StoredRow>)>,
+        rows: Vec<(Uuid, Option<KeptRow>)>,
     ) -> TableRows {
         TableRows {
             name: table.name.clone(),
             defaults: table.defaults.clone(),
+            flag: table.rows.flag().clone(),
             columns,
             rows: rows.into_iter(),
         }
@@ -80,7 +82,7 @@ impl Pieces for RowUpdates {
         if let Some(table) = &mut self.open {
             if let Some((uuid, stored)) = table.rows.next() {
                 write(out, self.separator, &uuid);
-                match &stored {
+                match &stored.map(|it| it.open(&table.flag)) {
                     None => out.extend_from_slice(b":{\"delete\":null}"),
                     Some(stored) => {
                         write(out, b":{", self.key);

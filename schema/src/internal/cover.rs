@@ -58,6 +58,13 @@ pub fn is_beside(port: &PortRow) -> bool {
     port.options.contains_key(OPTION)
 }
 
+/// Returns whether a port only gives policies the addresses of a pod or a host. No interface may
+/// claim it, because its MAC address is not known.
+#[must_use]
+pub fn is_unreported(port: &PortRow) -> bool {
+    is_beside(port) && !port.options.is_true(OPTION)
+}
+
 /// Returns whether a kernel release, such as `5.10.0-28-amd64`, is older than Linux 5.14.
 #[must_use]
 pub fn is_kernel_too_old(release: &str) -> bool {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::RowChange;
 
+use super::HasKey;
 use crate::nb::{self, support};
 use crate::text::Text;
 use crate::{ColumnError, Table, shared, table::Fields as _};
@@ -42,6 +43,14 @@ macro_rules! row_updates {
             )*
         }
 
+        impl HasKey<Uuid> for RowUpdate {
+            fn key(&self) -> &Uuid {
+                match self {
+                    $( Self::$name(uuid, _) => uuid, )*
+                }
+            }
+        }
+
         impl RowUpdate {
             /// Names of all served tables, the required ones first.
             pub const TABLES: &'static [&'static str] = &[$( nb::$name::NAME, )*];
@@ -66,9 +75,7 @@ macro_rules! row_updates {
             /// Returns the UUID of the row.
             #[must_use]
             pub fn uuid(&self) -> Uuid {
-                match self {
-                    $( Self::$name(uuid, _) => *uuid, )*
-                }
+                *self.key()
             }
 
             /// Returns the name of the table.

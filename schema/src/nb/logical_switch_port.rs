@@ -73,8 +73,6 @@ pub struct PortRow {
     pub options: TextMap,
     /// See [`LogicalSwitchPort::addresses`].
     pub addresses: TextSet,
-    /// See [`LogicalSwitchPort::dynamic_addresses`].
-    pub dynamic_addresses: Option<Text>,
     /// See [`LogicalSwitchPort::port_security`].
     pub port_security: TextSet,
     /// See [`LogicalSwitchPort::up`].
@@ -98,6 +96,8 @@ pub struct RareColumns {
     pub tag_request: Option<i64>,
     /// See [`LogicalSwitchPort::tag`].
     pub tag: Option<i64>,
+    /// See [`LogicalSwitchPort::dynamic_addresses`].
+    pub dynamic_addresses: Option<Text>,
     /// See [`LogicalSwitchPort::dhcpv6_options`].
     pub dhcpv6_options: Option<Uuid>,
     /// See [`LogicalSwitchPort::mirror_rules`].
@@ -120,6 +120,7 @@ impl RareStorage {
             parent_name: None,
             tag_request: None,
             tag: None,
+            dynamic_addresses: None,
             dhcpv6_options: None,
             mirror_rules: Vec::new(),
             ha_chassis_group: None,
@@ -133,6 +134,15 @@ impl RareStorage {
 impl PartialEq for RareStorage {
     fn eq(&self, other: &Self) -> bool {
         self.columns() == other.columns()
+    }
+}
+
+impl PortRow {
+    /// Returns whether two rows differ at most in `up`, which the controller writes.
+    #[must_use]
+    pub fn equals_except_up(&self, other: &PortRow) -> bool {
+        let up = other.up;
+        PortRow { up, ..self.clone() } == *other
     }
 }
 

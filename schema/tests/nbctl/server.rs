@@ -8,8 +8,8 @@ use tempfile::TempDir;
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use weft_ovsdb::{Connection, Database, Passive};
-use weft_schema::nb;
+use weft_ovsdb::{Connection, Database, Passive, internal::pack_rows};
+use weft_schema::{internal::packings, nb};
 
 /// A northbound database that listens on its own socket until it is dropped.
 pub(crate) struct Server {
@@ -26,6 +26,7 @@ impl Server {
         let directory = TempDir::new().unwrap();
         let socket = directory.path().join("nb.sock");
         let server = weft_ovsdb::Server::new(vec![Database::new(nb::database_schema())]);
+        packings().iter().for_each(|it| pack_rows(&server, it));
         let cancel = CancellationToken::new();
         server
             .listen(Passive::Unix(socket.clone()), cancel.clone())

@@ -52,8 +52,6 @@ impl Hosts {
         external_ids.extend((node.zone.iter()).map(|it| (keys::ZONE.to_owned(), it.to_string())));
         let options = [
             (keys::REQUESTED_CHASSIS, name),
-            // No interface has this incarnation.
-            (keys::IFACE_ID_VER, cover::POLICY_ONLY),
             (keys::HOST, "true"),
             (cover::OPTION, "false"),
         ];
