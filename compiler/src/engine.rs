@@ -565,6 +565,9 @@ impl<P: Program> Engine<P> {
     }
 
     fn wake_readers(&mut self, id: CellId) {
+        if self.cells.readers(id).is_empty() {
+            return;
+        }
         let readers = std::mem::take(self.cells.readers_mut(id));
         readers.iter().for_each(|reader| self.queue(reader));
         *self.cells.readers_mut(id) = readers;

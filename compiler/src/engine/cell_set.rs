@@ -22,11 +22,14 @@ pub(super) enum CellSet {
 
 impl Default for CellSet {
     fn default() -> CellSet {
-        CellSet::Few(0, [0; 3])
+        CellSet::NONE
     }
 }
 
 impl CellSet {
+    /// The empty set.
+    pub(super) const NONE: CellSet = CellSet::Few(0, [0; 3]);
+
     /// Adds a cell that is not in the set.
     pub(super) fn add(&mut self, cell: CellId) {
         debug_assert!(!self.contains(cell));

@@ -29,6 +29,7 @@ struct Block<P: Program> {
     kind: Kind,
     upkeep: Upkeep,
     states: Vec<State>,
+    /// Ends with the last cell that has had a reader. Most units never have one.
     readers: Vec<CellSet>,
     column: Column<P>,
     /// Empty unless the cells are relations.
@@ -79,7 +80,9 @@ impl<P: Program> Cells<P> {
         });
         let (block, at) = self.place_mut(id);
         block.states[at] = State::Current;
-        block.readers[at] = CellSet::default();
+        if let Some(readers) = block.readers.get_mut(at) {
+            *readers = CellSet::NONE;
+        }
         block.column.set_key(at, key);
         id
     }
@@ -129,11 +132,15 @@ impl<P: Program> Cells<P> {
 
     pub(super) fn readers(&self, id: CellId) -> &CellSet {
         let (block, at) = self.place(id);
-        &block.readers[at]
+        block.readers.get(at).unwrap_or(&CellSet::NONE)
     }
 
     pub(super) fn readers_mut(&mut self, id: CellId) -> &mut CellSet {
         let (block, at) = self.place_mut(id);
+        // Single pushes keep the capacity a power of two.
+        while block.readers.len() <= at {
+            block.readers.push(CellSet::NONE);
+        }
         &mut block.readers[at]
     }
 
@@ -225,7 +232,6 @@ impl<P: Program> Block<P> {
             Kind::Computed => self.edges.push(Edges::default()),
             Kind::Relation => self.members.push(SmallMap::default()),
         }
-        self.readers.push(CellSet::default());
         self.states.push(State::Free);
         self.states.len() - 1
     }

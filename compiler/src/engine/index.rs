@@ -8,15 +8,15 @@
 
 use std::hash::{Hash, Hasher};
 
-use hashbrown::HashTable;
 use rustc_hash::FxHasher;
+use weft_schema::internal::DenseTable;
 
 use super::cells::Cells;
 use super::{CellId, Program};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Index(HashTable<CellId>);
+pub(super) struct Index(DenseTable<CellId>);
 
 impl Index {
     /// The cell under a key.
@@ -38,13 +38,12 @@ impl Index {
     /// Adds the only one of `cells` that the table lacks.
     pub(super) fn insert<P: Program>(&mut self, cells: &Cells<P>, hash: KeyHash, id: CellId) {
         let hash_of = |id: &CellId| KeyHash::of(&cells.key(*id)).spread();
-        let known = self.0.len();
-        if known < self.0.capacity() {
+        if self.0.fits(1) {
             self.0.insert_unique(hash.spread(), id, hash_of);
             return;
         }
         // The table would grow by reading the cells in its own order, with a cache miss for each.
-        self.0 = HashTable::with_capacity(known + known / 2);
+        self.0 = DenseTable::with_capacity(self.0.len() + 1);
         for id in cells.ids() {
             self.0.insert_unique(hash_of(&id), id, hash_of);
         }
@@ -53,9 +52,7 @@ impl Index {
     /// Removes the cell that had this key.
     pub(super) fn remove(&mut self, key: &impl Hash, id: CellId) {
         let hash = KeyHash::of(key).spread();
-        if let Ok(entry) = self.0.find_entry(hash, |known| *known == id) {
-            entry.remove();
-        }
+        self.0.remove(hash, |known| *known == id);
     }
 }
 

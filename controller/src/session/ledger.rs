@@ -18,6 +18,7 @@
 //! - A refused entry is planned again only after it has changed, or after a new connection or
 //!   [`Ledger::retry`].
 
+mod entries;
 mod layers;
 
 use std::borrow::Borrow;
@@ -32,6 +33,7 @@ use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
 use crate::visits::visit;
 
+use entries::Entries;
 use layers::Layers;
 
 /// An entry of a switch, with a unique key.
@@ -55,9 +57,9 @@ pub struct Ledger<V: Keyed> {
     /// plans.
     in_flight: usize,
     /// Entries that are desired and installed, and in no layer. Nearly all own entries are here.
-    current: FxHashSet<ByKey<V>>,
+    current: Entries<V>,
     /// Other desired entries that are in no layer.
-    desired: FxHashSet<ByKey<V>>,
+    desired: Entries<V>,
     /// Other installed entries that no layer accounts for.
     installed: FxHashSet<ByKey<V>>,
     /// Keys of entries on the switch that are wrong or not desired.
@@ -113,10 +115,9 @@ where
     /// Sets the desired entry of a key. `None` removes it.
     pub fn want(&mut self, key: &V::Key, entry: Option<Arc<V>>) {
         self.split(key);
-        match entry {
-            // `insert` would keep the old entry, because keys are equal.
-            Some(entry) => drop(self.desired.replace(ByKey(entry))),
-            None => drop(self.desired.remove(key)),
+        self.desired.take(key);
+        if let Some(entry) = entry {
+            self.desired.insert(ByKey(entry));
         }
         self.desire_changed(key);
     }
@@ -147,7 +148,7 @@ where
     fn list_installed(&mut self, entries: Vec<Arc<V>>) {
         let others = entries
             .into_iter()
-            .filter(|it| !self.current.contains(it.key()));
+            .filter(|it| self.current.get(it.key()).is_none());
         self.installed.extend(others.map(ByKey));
     }
 
@@ -163,7 +164,7 @@ where
     fn install(&mut self, entry: Arc<V>) {
         let key = entry.key();
         if (self.desired.get(key)).is_some_and(|it| Arc::ptr_eq(&it.0, &entry)) {
-            self.desired.remove(key);
+            self.desired.take(key);
             self.installed.remove(key);
             self.current.insert(ByKey(entry));
         } else {
@@ -197,7 +198,11 @@ where
 
     /// Returns the keys of all desired entries, in no particular order.
     pub(super) fn wanted_keys(&self) -> impl Iterator<Item = &V::Key> {
-        let own = self.current.iter().chain(&self.desired).map(|it| &it.0);
+        let own = self
+            .current
+            .iter()
+            .chain(self.desired.iter())
+            .map(|it| &it.0);
         let all = own.chain(self.layers().flat_map(Layer::visible));
         all.map(|it| it.key())
     }
@@ -214,10 +219,7 @@ where
     pub fn begin_reading(&mut self) {
         self.layers.begin_reading();
         self.in_flight = 0;
-        if self.desired.len() < self.current.len() {
-            std::mem::swap(&mut self.desired, &mut self.current);
-        }
-        self.desired.extend(self.current.drain());
+        self.desired.append(&mut self.current);
         self.installed.clear();
         self.foreign.clear();
         self.dirty = Dirty::All;
@@ -229,9 +231,13 @@ where
     where
         V: Digested,
     {
-        self.current.reserve(self.desired.len());
-        let assumed = self.desired.extract_if(|it| !is_read(it.0.key()));
-        self.current.extend(assumed);
+        let read = self.desired.iter().filter(|it| is_read(it.0.key()));
+        let mut others = Entries::default();
+        for entry in Vec::from_iter(read.cloned()) {
+            self.desired.take(entry.0.key());
+            others.insert(entry);
+        }
+        (self.current).append(&mut std::mem::replace(&mut self.desired, others));
         self.layers.found_all_but(|layer| {
             let mut others = FxHashSet::clone(&layer.hidden);
             if layer.digests().any(|(part, _)| has_any(part)) {
@@ -301,7 +307,7 @@ where
         let held = || {
             self.installed
                 .iter()
-                .chain(&self.current)
+                .chain(self.current.iter())
                 .map(|entry| entry.0.key())
         };
         let mut whole = self.layers.take_absent(|layer| match may_send_whole {
@@ -328,7 +334,7 @@ where
     /// Releases the room that a read, a large bundle or a layer that has gone has left in tables.
     fn shrink(&mut self) {
         self.layers.shrink();
-        self.desired.shrink_to(self.desired.len() * 2);
+        self.desired.shrink();
         self.installed.shrink_to(self.installed.len() * 2);
         self.foreign.shrink_to(self.foreign.len() * 2);
     }
@@ -487,8 +493,8 @@ impl<V: Keyed> Default for Ledger<V> {
         Ledger {
             layers: Layers::default(),
             in_flight: 0,
-            current: FxHashSet::default(),
-            desired: FxHashSet::default(),
+            current: Entries::default(),
+            desired: Entries::default(),
             installed: FxHashSet::default(),
             foreign: FxHashSet::default(),
             refused: FxHashMap::default(),

@@ -143,7 +143,7 @@ fn a_refused_entry_is_not_planned_again_until_it_changes() {
 #[test]
 fn an_entry_that_the_switch_has_is_listed_once() {
     let mut ledger = Ledger::default();
-    let sizes = |it: &Ledger<Entry>| [&it.current, &it.desired, &it.installed].map(|it| it.len());
+    let sizes = |it: &Ledger<Entry>| [it.current.len(), it.desired.len(), it.installed.len()];
     (0..3).for_each(|key| drop(want(&mut ledger, key, "a")));
     apply(&mut ledger);
     assert_eq!(sizes(&ledger), [3, 0, 0]);

@@ -15,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 use hashbrown::HashTable;
 use openflow_rs::EncodedKey;
 use rustc_hash::FxBuildHasher;
+use weft_schema::internal::DenseTable;
 
 use super::parts;
 use crate::output::compilation::CompiledFlow;
@@ -24,7 +25,7 @@ use crate::output::compilation::unit::Origins;
 #[derive(Default, Debug)]
 pub(super) struct Slots {
     /// The keys with one contribution, which is the node's own.
-    single: HashTable<Arc<CompiledFlow>>,
+    single: DenseTable<Arc<CompiledFlow>>,
     others: HashTable<Box<Contributions>>,
 }
 
@@ -97,8 +98,7 @@ impl Slots {
     /// Removes a contribution, if it exists.
     pub(super) fn remove(&mut self, source: Source, flow: &CompiledFlow, origins: Origins<'_>) {
         let is_it = |it: &Arc<CompiledFlow>| source == Source::Own && std::ptr::eq(&**it, flow);
-        if let Ok(single) = self.single.find_entry(hash_of(flow.key()), is_it) {
-            single.remove();
+        if self.single.remove(hash_of(flow.key()), is_it).is_some() {
             return;
         }
         let mut all = self.take(flow.key());
@@ -110,8 +110,8 @@ impl Slots {
 
     fn take(&mut self, key: &EncodedKey) -> All {
         let hash = hash_of(key);
-        if let Ok(entry) = self.single.find_entry(hash, |it| it.key() == key) {
-            return vec![(Source::Own, entry.remove().0)];
+        if let Some(flow) = self.single.remove(hash, |it| it.key() == key) {
+            return vec![(Source::Own, flow)];
         }
         let entry = self.others.find_entry(hash, |it| it.key() == key);
         entry.map_or_else(|_| All::new(), |it| it.remove().0.all)
