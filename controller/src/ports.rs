@@ -247,8 +247,13 @@ impl Ports {
         &mut self,
         node: &NodeName,
         row: Uuid,
-        claim: Option<Claim>,
+        mut claim: Option<Claim>,
     ) -> Option<Claim> {
+        if let Some(claim) = &mut claim
+            && let Some(name) = self.table.key(&claim.iface_id)
+        {
+            claim.iface_id = Arc::clone(name);
+        }
         let ports = self.nodes.entry(node.clone()).or_default();
         let named = claim.as_ref().map(|it| it.iface_id.clone());
         let before = ports.set(row, named).and_then(|port| {

@@ -107,11 +107,11 @@ impl Kept {
 /// Hashes of the values that an interface has for [`KEYS`]. A node that finds a collision only
 /// keeps a wrong value in its own row.
 #[derive(Debug)]
-pub(super) struct Written([u64; KEYS.len()]);
+pub(super) struct Written([[u8; 5]; KEYS.len()]);
 
 impl Written {
     pub(super) fn of(interface: &AnyInterface) -> Written {
-        Written(KEYS.map(|key| digest(interface.external_ids.get(key))))
+        Written(KEYS.map(|key| short_digest(interface.external_ids.get(key))))
     }
 
     pub(super) fn is_installed(&self) -> bool {
@@ -121,12 +121,17 @@ impl Written {
     /// Returns whether a key has this value. `None`: whether it is absent.
     fn has(&self, key: &str, value: Option<&str>) -> bool {
         let mut all = KEYS.iter().zip(self.0);
-        all.any(|(known, hash)| *known == key && hash == digest(value))
+        all.any(|(known, hash)| *known == key && hash == short_digest(value))
     }
 }
 
 fn digest(value: impl Hash) -> u64 {
     FxBuildHasher.hash_one(value)
+}
+
+fn short_digest(value: Option<&str>) -> [u8; 5] {
+    let [short @ .., _, _, _] = digest(value).to_le_bytes();
+    short
 }
 
 /// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks

@@ -85,6 +85,12 @@ impl Claims {
     /// Sets the answer of an interface. `None`: nothing more is written to it.
     pub(super) fn set_answer(&mut self, row: Uuid, answer: Option<Answer>) {
         self.mark(row);
+        // The answer shares the name with the northbound row.
+        if let Some((claimant, answer)) = self.claimants.get_mut(&row).zip(answer.as_ref())
+            && claimant.iface_id == answer.port
+        {
+            claimant.iface_id = Arc::clone(&answer.port);
+        }
         self.answers.set(row, answer.as_ref().map(Kept::of));
         match answer {
             Some(_) => self.unverified.insert(row),
