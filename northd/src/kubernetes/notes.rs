@@ -178,6 +178,10 @@ impl Notes {
                 self.writing.push(Box::pin(writing));
             }
         }
+        // After an installation it has had a place for each pod.
+        if self.waiting.len() < self.waiting.capacity() / 4 {
+            self.waiting.shrink_to(self.waiting.len().max(AT_A_TIME));
+        }
     }
 }
 
