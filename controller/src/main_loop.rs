@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  nodes ──watch───────────────────────┐
-//!  northbound ──Monitor::next──────────┤            ┌─▶ compile (blocking thread, one at a time) ─┐
+//!  northbound ──Monitor::next──────────┤            ┌─▶ compile (own thread, one at a time) ──────┐
 //!  node tasks ──mpsc(REPORTS)──────────┼─▶ Wake ─▶ Cluster ─▶ effects ─▶ mailboxes of the nodes   │
 //!  write-back ──one future─────────────┤            └─▶ write-back                                │
 //!  compiled ◀──────────────────────────┴──────────────────────────────────────────────────────────┘
@@ -59,6 +59,7 @@ mod queries;
 mod record;
 mod reports;
 mod watches;
+mod worker;
 
 /// Everything that can wake the loop.
 enum Wake {
@@ -194,6 +195,7 @@ struct Main {
     /// `None` while it compiles.
     compiler: Option<Box<Compiler>>,
     compiling: Option<JoinHandle<Compiled>>,
+    worker: worker::Worker,
     writing: Option<BoxFuture<'static, Result<(), String>>>,
     /// Result of the last write-back, until its changes have arrived by the monitor.
     written: Option<Result<(), String>>,
@@ -267,6 +269,7 @@ impl Main {
             northbound,
             compiler: Some(compiler),
             compiling: None,
+            worker: worker::Worker::default(),
             writing: None,
             written: None,
             nodes: BTreeMap::new(),
@@ -625,7 +628,7 @@ impl Main {
             southbound.compiling(&inputs);
         }
         let span = tracing::Span::current();
-        self.compiling = Some(tokio::task::spawn_blocking(move || {
+        self.compiling = Some(self.worker.spawn(move || {
             let _entered = span.entered();
             let started = Instant::now();
             apply_updates(&mut compiler, inputs);
