@@ -78,6 +78,7 @@ const KEYS: &[&str] = &[
     "apply-after-lb",
     "hairpin_snat_ip",
     "reject",
+    "weft-covered",
     keys::ADDRESSES,
     keys::GATEWAYS,
     keys::IDENTITY,
@@ -93,7 +94,6 @@ const KEYS: &[&str] = &[
     keys::SERVICE,
     keys::UID,
     crate::internal::WORKLOAD,
-    crate::internal::cover::OPTION,
 ];
 
 #[cfg(test)]
