@@ -36,8 +36,9 @@ use crate::network::node::NodeName;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Reuse {
-    /// The ports with changed rows, each with its state at the last compilation.
-    changed: BTreeMap<Uuid, Option<Holder>>,
+    /// The ports with changed rows, each with its state at the last compilation. At a start, these
+    /// are all ports, and none has a state.
+    changed: BTreeMap<Uuid, Option<Box<Holder>>>,
     /// The previous owner of each free address, by `Holder::network` and address.
     released: FxHashMap<(Uuid, IpAddr), u64>,
     /// Flushes that the last compilation has found.
@@ -66,7 +67,7 @@ impl Reuse {
     /// Remembers a port before its row changes.
     pub(crate) fn observe(&mut self, engine: &Engine, port: Uuid) {
         let before = self.changed.entry(port);
-        before.or_insert_with(|| Holder::of(engine, port));
+        before.or_insert_with(|| Holder::of(engine, port).map(Box::new));
     }
 
     /// Compares the observed ports with their new state, and computes the flushes. Call this after
@@ -81,7 +82,7 @@ impl Reuse {
             return;
         }
         for (port, before) in changed {
-            let now = Holder::of(engine, port);
+            let (before, now) = (before.map(|it| *it), Holder::of(engine, port));
             if before != now {
                 before.into_iter().for_each(|it| self.release(it));
                 arrived.extend(now.map(|holder| (port, holder)));
