@@ -147,6 +147,7 @@ impl Database {
 
     /// The row of a table, if it is there.
     pub fn row(&self, table: &str, uuid: Uuid) -> Option<&Arc<Row>> {
+        // Only a server packs rows, and it lends no database. It must not use this or `rows`.
         let id = *self.names.get(table)?;
         self.table(id).rows.kept().get(&uuid)?.whole()
     }
@@ -207,16 +208,12 @@ impl Database {
         effort: &effort::Effort,
     ) -> Result<Vec<Uuid>, Refusal> {
         let table = self.table(table);
-        let holds = |uuid: &Uuid, stored: &StoredRow| {
-            conditions.iter().all(|c| matches(table, *uuid, stored, c))
-        };
-        let check = |uuid: Uuid| holds(&uuid, &table.rows.get(&uuid)?).then_some(uuid);
+        let rows = table.rows.kept();
+        let holds = |uuid: Uuid, row| condition::all_match(table, uuid, row, conditions);
+        let check = |uuid: Uuid| holds(uuid, rows.get(&uuid)?).then_some(uuid);
         if let Some(uuid) = condition::uuid_asked_for(conditions) {
             effort.compare(1, conditions)?;
-            return Ok(Vec::from_iter(match conditions {
-                [_] => table.rows.contains_key(&uuid).then_some(uuid),
-                _ => check(uuid),
-            }));
+            return Ok(check(uuid).into_iter().collect());
         }
         if let Some(hit) = table.find_by_index(conditions) {
             let mut candidates: Vec<Uuid> = hit.into_iter().chain(touched).collect();
@@ -226,14 +223,7 @@ impl Database {
             return Ok(candidates.into_iter().filter_map(check).collect());
         }
         effort.compare(table.rows.len(), conditions)?;
-        if conditions.is_empty() {
-            return Ok(table.rows.kept().keys().copied().collect());
-        }
-        if table.rows.is_packed() {
-            effort.unpack(table.rows.len())?;
-        }
-        let rows = table.rows.iter();
-        let found = rows.filter(|(uuid, stored)| holds(uuid, stored));
+        let found = rows.iter().filter(|(uuid, row)| holds(**uuid, row));
         Ok(found.map(|(uuid, _)| *uuid).collect())
     }
 }

@@ -112,6 +112,9 @@ pub trait Fields {
     /// Returns the value of a column. `None` for an unknown column.
     fn value(&self, column: &str) -> Option<&dyn Any>;
 
+    /// Like [`Fields::value`], in the form of a database.
+    fn datum(&self, column: &str) -> Option<Datum>;
+
     /// Returns the value of a column if it has the type `V`.
     fn field<V: 'static>(&self, column: &str) -> Option<&V>
     where
@@ -329,6 +332,13 @@ macro_rules! impl_table {
                     return self.$field != <$type>::default();
                 } )*
                 false
+            }
+
+            fn datum(&self, column: &str) -> Option<::weft_ovsdb::Datum> {
+                $( if column == $crate::table::column_name!($field $(= $column)?) {
+                    return Some($crate::column::Value::to_datum(&self.$field));
+                } )*
+                None
             }
 
             fn value(&self, column: &str) -> Option<&dyn ::std::any::Any> {

@@ -7,8 +7,9 @@ use std::sync::LazyLock;
 
 use uuid::Uuid;
 
-use crate::database::{Defaults, Layout, Refusal, StoredRow, Table};
+use crate::database::{Defaults, KeptRow, Layout, Refusal, StoredRow, Table};
 use crate::operation::{Condition, Function};
+use crate::row::Row;
 use crate::schema::{BaseType, ColumnType};
 use crate::value::{AtomType, Datum};
 
@@ -71,7 +72,31 @@ pub(crate) fn matches(
     stored: &StoredRow,
     condition: &Condition,
 ) -> bool {
-    let value = &*column_value(&table.defaults, uuid, stored, &condition.column);
+    let value = column_value(&table.defaults, uuid, stored, &condition.column);
+    accepts(condition, &value)
+}
+
+/// Returns whether all checked conditions hold for a row. Unpacks only their columns.
+pub(super) fn all_match(
+    table: &Table,
+    uuid: Uuid,
+    row: &KeptRow,
+    conditions: &[Condition],
+) -> bool {
+    static NO_COLUMNS: LazyLock<Row> = LazyLock::new(Row::new);
+    let mut runs = conditions.chunk_by(|one, other| one.column == other.column);
+    runs.all(|run| {
+        let column = run.first().map_or("", |it| &it.column);
+        let value = match column {
+            "_uuid" => Some(Cow::Owned(Datum::scalar(uuid))),
+            _ => row.column(table.rows.flag(), column),
+        };
+        let value = (value.as_deref()).unwrap_or_else(|| table.value(&NO_COLUMNS, column));
+        run.iter().all(|it| accepts(it, value))
+    })
+}
+
+fn accepts(condition: &Condition, value: &Datum) -> bool {
     let order = || match (value.as_atom(), condition.value.as_atom()) {
         (Some(value), Some(limit)) => Some(value.cmp(limit)),
         // An absent optional number is neither less nor greater than any number.

@@ -36,11 +36,6 @@ impl Effort {
         self.step(rows.saturating_mul(COPY))
     }
 
-    /// Counts packed rows that an operation searches.
-    pub(super) fn unpack(&self, rows: usize) -> Result<(), Refusal> {
-        self.step(rows.saturating_mul(UNPACK))
-    }
-
     /// Counts a pass over all elements of a value. Eight elements count as one comparison.
     pub(super) fn pass_over(&self, value: &Datum) -> Result<(), Refusal> {
         self.step((value.len() >> 3).max(1))
@@ -98,7 +93,5 @@ fn add(sum: &Cell<usize>, more: usize) -> usize {
 pub(crate) const COMPARED_MAX: usize = 50_000_000;
 /// Cost of a row's copy, in comparisons.
 const COPY: usize = 50;
-/// Cost of unpacking a row, in comparisons.
-const UNPACK: usize = 15;
 /// As much as the largest request can write row by row.
 const REPEATED_BYTES_MAX: usize = 32 << 20;

@@ -8,6 +8,7 @@
 //! - Readers get the same rows with and without a packing.
 //! - Only the databases of a server have one, and a server lends no `Database` to other programs.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -22,6 +23,9 @@ use crate::value::Datum;
 pub trait PackedRow: Debug + Send + Sync {
     /// Returns the row that was packed.
     fn unpack(&self) -> Row;
+
+    /// Returns one column, without the cost of the others. `None` may stand for the default.
+    fn column(&self, name: &str) -> Option<Datum>;
 }
 
 /// The way to pack the rows of a table.
@@ -106,6 +110,18 @@ impl KeptRow {
         }
     }
 
+    /// Returns a column, `_version` included. `None` may stand for the default.
+    pub(super) fn column(&self, flag: &Flag, name: &str) -> Option<Cow<'_, Datum>> {
+        match &self.content {
+            _ if name == "_version" => Some(Cow::Owned(Datum::scalar(self.version))),
+            Content::Whole(row) => row.get(name).map(Cow::Borrowed),
+            Content::Packed(_, value) if flag.0.as_deref() == Some(name) => {
+                value.map(|it| Cow::Owned(Datum::scalar(it)))
+            }
+            Content::Packed(packed, _) => packed.column(name).map(Cow::Owned),
+        }
+    }
+
     /// Returns the row, unless it is packed.
     pub(super) fn whole(&self) -> Option<&Arc<Row>> {
         match &self.content {
@@ -141,10 +157,6 @@ impl Rows {
 
     pub(crate) fn len(&self) -> usize {
         self.all.len()
-    }
-
-    pub(super) fn is_packed(&self) -> bool {
-        self.pack.is_some()
     }
 
     /// Sets or removes a row, and returns the one before.

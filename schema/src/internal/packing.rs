@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use weft_ovsdb::Row;
 use weft_ovsdb::internal::{PackedRow, Packing};
+use weft_ovsdb::{Datum, Row};
 
 use super::held;
-use crate::table::set_columns;
+use crate::table::{Fields as _, set_columns};
 use crate::{Table, shared};
 
 /// Returns the packings of the tables that have a row for each pod, Service or policy.
@@ -39,6 +39,10 @@ macro_rules! packed_rows {
             fn unpack(&self) -> Row {
                 set_columns(self)
             }
+
+            fn column(&self, name: &str) -> Option<Datum> {
+                self.datum(name)
+            }
         }
     )*};
 }
@@ -48,7 +52,7 @@ packed_rows!(LogicalSwitchPort Acl LoadBalancer PortGroup);
 #[cfg(test)]
 mod tests {
     use uuid::Uuid;
-    use weft_ovsdb::{Atom, AtomType, ColumnType, Datum};
+    use weft_ovsdb::{Atom, AtomType, ColumnType};
 
     use super::*;
 
@@ -74,10 +78,12 @@ mod tests {
                 for text in ["", "pod", "any text"] {
                     let value = example(&schema.kind, text);
                     // A database does not store defaults.
-                    let stored = (!schema.kind.is_default(&value)).then_some(value);
+                    let stored = (!schema.kind.is_default(&value)).then(|| value.clone());
                     let row = Row::from_iter(stored.map(|it| (column.clone(), it)));
-                    let packed = (packing.pack)(Uuid::nil(), &row);
-                    assert_eq!(packed.map(|it| it.unpack()), Some(row), "{}", packing.table);
+                    let packed = (packing.pack)(Uuid::nil(), &row).unwrap();
+                    assert_eq!((packed.unpack(), packed.column(column)), (row, Some(value)));
+                    let empty = (packing.pack)(Uuid::nil(), &Row::new()).unwrap();
+                    assert_eq!(empty.column(column), Some(schema.kind.default_datum()));
                 }
             }
         }

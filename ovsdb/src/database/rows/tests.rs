@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::database::Database;
+use crate::database::effort::Effort;
 use crate::database::tests::{audit, operation, step};
 use crate::fixture::schema;
 use crate::monitor::MonitorTable;
@@ -16,6 +17,10 @@ use crate::watch::Watch;
 impl PackedRow for Row {
     fn unpack(&self) -> Row {
         self.clone()
+    }
+
+    fn column(&self, name: &str) -> Option<Datum> {
+        self.get(name).cloned()
     }
 }
 
@@ -122,4 +127,36 @@ fn a_row_with_a_long_list_and_a_table_with_other_columns_stay_whole() {
         );
     }
     assert!(update(&mut with_port(ports(98)), tags(2)).packed.is_none());
+}
+
+#[test]
+fn a_search_reads_the_flag_and_the_defaults_and_unpacks_no_row() {
+    #[derive(Debug)]
+    struct Sealed(Row);
+
+    impl PackedRow for Sealed {
+        fn unpack(&self) -> Row {
+            panic!("{self:?} was unpacked")
+        }
+
+        fn column(&self, name: &str) -> Option<Datum> {
+            self.0.column(name)
+        }
+    }
+
+    let mut database = with_port(ports(99));
+    let version = update(&mut database, tags(0).with("up", true)).version;
+    let mut stored = StoredRow::new(Row::new().with("up", true), version);
+    stored.packed = Some(Arc::new(Sealed(Row::new())));
+    database.table_mut(0).rows.set(Uuid::max(), Some(stored));
+    let count = |conditions: &[Condition]| {
+        let effort = Effort::new(conditions.len());
+        let found = database.find(0, conditions, std::iter::empty(), &effort);
+        found.unwrap().len()
+    };
+    let is_up = |up: bool| Condition::new("up", Function::Equal, up);
+    let untagged = Condition::new("tags", Function::Equal, Datum::empty());
+    let unchanged = Condition::new("_version", Function::Equal, version);
+    assert_eq!(count(&[is_up(true), untagged.clone(), unchanged]), 1);
+    assert_eq!(count(&[untagged, is_up(true), is_up(false)]), 0);
 }
