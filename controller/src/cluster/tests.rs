@@ -177,6 +177,24 @@ fn an_empty_database_removes_no_flow_from_a_node() {
 }
 
 #[test]
+fn a_host_lacks_its_interface_only_in_the_full_mode() {
+    let requested = ("requested-chassis", "n1");
+    let beside = (weft_schema::internal::cover::OPTION, "false");
+    for (options, expected) in [
+        (&[requested][..], Some(false)),
+        (&[requested, beside], None),
+    ] {
+        let name = weft_schema::service::host_port("n1");
+        let options = Datum::from_iter(options.iter().copied());
+        let port = Row::new().with("name", name).with("options", options);
+        let mut bench = Bench::new(&["n1"]);
+        bench.rows([network(), vec![row(LogicalSwitchPort::NAME, 3, port)]].concat());
+        bench.reports("n1", Some("192.0.2.1"));
+        assert_eq!(bench.cluster.has_host(&"n1".into()), expected);
+    }
+}
+
+#[test]
 fn a_node_that_does_not_report_in_time_is_assumed_to_have_its_requested_ports() {
     let mut bench = Bench::new(&["n1", "n2"]);
     bench.rows(network());
