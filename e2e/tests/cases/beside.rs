@@ -157,6 +157,7 @@ async fn commands_show_where_weft_ends() -> Result<()> {
         ("trace shop/a shop/b:80 --send", 0, "listens"),
         ("trace shop/a shop/s5:80 --send --family ipv6", 0, "listens"),
         ("trace shop/c shop/f:81 --send", 1, "listens"),
+        ("pod shop/pending", 2, "has assigned its address"),
         ("trace 10.128.0.1 shop/b:80", 1, "masquerades clients"),
         ("trace shop/c 172.30.0.1:30002", 0, "kube-proxy passes"),
     ] {

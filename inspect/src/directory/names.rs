@@ -176,11 +176,15 @@ impl Directory {
         let names = ports.map(|port| name_of(port)).chain(others);
         let nearest: BTreeSet<(usize, String)> = names.filter_map(rate).collect();
         let is_host = |port: &PortRow| port.options.contains_key(keys::HOST);
-        let hint =
-            match name.text.starts_with("node/") && !self.ports.values().any(|it| is_host(it)) {
-                true => " Nodes have ports only if weft runs with --hosts.",
-                false => "",
-            };
+        let hint = match name.text.starts_with("node/") {
+            true if !self.ports.values().any(|it| is_host(it)) => {
+                " Nodes have ports only if weft runs with --hosts."
+            }
+            false if kinds.starts_with("pod") && self.is_beside() => {
+                " weft knows a pod only after the pod network has assigned its address."
+            }
+            _ => "",
+        };
         Failure {
             message: format!("No {kinds} is named {}.{hint}", name.text),
             nearest: nearest.into_iter().take(3).map(|it| it.1).collect(),
