@@ -255,17 +255,20 @@ impl Reports {
     }
 
     fn replace(&mut self, id: &PodId, entry: Option<Entry>) {
+        let unheard = |it: &Entry| Entry {
+            is_heard: false,
+            ..it.clone()
+        };
+        if self.entry(id).map(unheard) == entry {
+            return;
+        }
         // A change has to be compared with the node's report again.
-        if let Some(known) = self.pods.get_mut(id)
-            && std::mem::take(&mut known.is_heard)
+        if let Some(known) = self.pods.get(id)
+            && known.is_heard
             && let Some(report) = known.stored.clone()
         {
             let key = (id.clone(), Arc::clone(&known.node));
             (self.heard).insert(key, (Arc::clone(&known.kubelet_uid), report));
-            self.unstored.insert(id.clone());
-        }
-        if self.entry(id) == entry.as_ref() {
-            return;
         }
         let (id, before) = match self.pods.remove_entry(id) {
             Some((id, before)) => (id, Some(before)),
