@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::api::ServerKind;
@@ -176,12 +176,19 @@ pub(crate) fn json(columns: &[Column]) -> Value {
 
 /// Reads files that [`json()`] has written. For a size in several files, the last one counts.
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Column>> {
-    let mut columns = BTreeMap::new();
+    let (mut columns, mut first) = (BTreeMap::new(), None);
     for path in paths {
         let name = path.display();
         let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {name}"))?;
         let found = serde_json::from_str(&text).ok().and_then(|it| parse(&it));
         for column in found.with_context(|| format!("{name} was not written by --json"))? {
+            let mode = column.workload.is_policy_only;
+            let (first, first_mode) = *first.get_or_insert((path, mode));
+            ensure!(
+                mode == first_mode,
+                "only one of {} and {name} was measured with --policy-only; pass the files of one mode",
+                first.display()
+            );
             columns.insert((column.workload.server, column.workload.nodes), column);
         }
     }
@@ -291,6 +298,21 @@ pub(crate) mod tests {
         let written = json(&columns);
         assert_eq!(json(&parse(&written).unwrap()), written);
         assert!(parse(&json!({"clusters": [{"nodes": 1}]})).is_none());
+    }
+
+    #[test]
+    fn files_of_different_modes_are_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let paths = [false, true].map(|is_policy_only| {
+            let mut column = column(10, 1_000, 1.5);
+            column.workload.is_policy_only = is_policy_only;
+            let path = directory.path().join(is_policy_only.to_string());
+            std::fs::write(&path, json(&[column]).to_string()).unwrap();
+            path
+        });
+        assert_eq!(read(&paths[1..]).unwrap().len(), 1);
+        let error = read(&paths).err().unwrap().to_string();
+        assert!(error.ends_with("pass the files of one mode"), "{error}");
     }
 
     #[test]
