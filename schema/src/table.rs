@@ -112,9 +112,6 @@ pub trait Fields {
     /// Returns the value of a column. `None` for an unknown column.
     fn value(&self, column: &str) -> Option<&dyn Any>;
 
-    /// Like [`Fields::value`], in the form of a database.
-    fn datum(&self, column: &str) -> Option<Datum>;
-
     /// Returns the value of a column if it has the type `V`.
     fn field<V: 'static>(&self, column: &str) -> Option<&V>
     where
@@ -122,6 +119,12 @@ pub trait Fields {
     {
         self.value(column)?.downcast_ref()
     }
+}
+
+/// Like [`Fields`], which users may implement, but in the form of a database.
+pub(crate) trait Datums {
+    /// Returns the value of a column. `None` for an unknown column.
+    fn datum(&self, column: &str) -> Option<Datum>;
 }
 
 /// A column that differs between two versions of a row.
@@ -257,7 +260,7 @@ macro_rules! table {
     };
 }
 
-/// Implements [`Table`] and [`Fields`] for a struct that has each column as a field, or
+/// Implements [`Table`], [`Fields`] and [`Datums`] for a struct that has each column as a field, or
 /// dereferences to one that has it.
 macro_rules! impl_table {
     (
@@ -326,19 +329,21 @@ macro_rules! impl_table {
             }
         }
 
+        impl $crate::table::Datums for $name {
+            fn datum(&self, column: &str) -> Option<::weft_ovsdb::Datum> {
+                $( if column == $crate::table::column_name!($field $(= $column)?) {
+                    return Some($crate::column::Value::to_datum(&self.$field));
+                } )*
+                None
+            }
+        }
+
         impl $crate::table::Fields for $name {
             fn is_set(&self, column: &str) -> bool {
                 $( if column == $crate::table::column_name!($field $(= $column)?) {
                     return self.$field != <$type>::default();
                 } )*
                 false
-            }
-
-            fn datum(&self, column: &str) -> Option<::weft_ovsdb::Datum> {
-                $( if column == $crate::table::column_name!($field $(= $column)?) {
-                    return Some($crate::column::Value::to_datum(&self.$field));
-                } )*
-                None
             }
 
             fn value(&self, column: &str) -> Option<&dyn ::std::any::Any> {

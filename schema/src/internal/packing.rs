@@ -7,7 +7,7 @@ use weft_ovsdb::internal::{PackedRow, Packing};
 use weft_ovsdb::{Datum, Row};
 
 use super::held;
-use crate::table::{Fields as _, set_columns};
+use crate::table::{Datums as _, set_columns};
 use crate::{Table, shared};
 
 /// Returns the packings of the tables that have a row for each pod, Service or policy.
