@@ -7,6 +7,7 @@
 //! A single packet ends at the proxy of an HTTP rule. A request continues if the rule allows it.
 //!
 //! Until the cluster has settled, each of the two nodes may have any state since it last did.
+//! So may the choice of a Service's endpoint (docs/reference/limits.md#atomic-changes).
 //!
 //! Must not: share code with weft, or read its rows. Only allocated addresses come from weft.
 
@@ -65,7 +66,11 @@ pub(super) fn may_arrive(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> 
     let senders = Vec::from_iter(models.iter().filter_map(|it| it.state.pods.get(&way.from)));
     models.iter().any(|first| {
         first.entries(way).into_iter().any(|node| {
-            let packets = first.forward(way, node);
+            let may_choose =
+                |it: &&Model<'_>| std::ptr::eq(first, *it) || it.service(way).is_some();
+            let choosers = models.iter().filter(may_choose);
+            let packets =
+                Vec::from_iter(choosers.flat_map(|it| first.forward_after(it, way, node)));
             // A change is atomic on each node, but a request passes a node several times.
             let is_possible = |last: &&Model<'_>| {
                 std::ptr::eq(first, *last)
@@ -205,13 +210,18 @@ impl<'a> Model<'a> {
 
     /// Returns a packet for each endpoint that the first node may choose and does not deny.
     fn forward(&self, way: &Way, node: u8) -> Vec<Forwarded> {
+        self.forward_after(self, way, node)
+    }
+
+    /// Like [`Model::forward`], with the Services and endpoints of `chooser`.
+    fn forward_after(&self, chooser: &Model<'_>, way: &Way, node: u8) -> Vec<Forwarded> {
         let mut packet = Forwarded {
             source: way.source,
             to: way.to,
             probe: way.probe,
             is_forbidden: false,
         };
-        let Some((service, is_local)) = self.service(way) else {
+        let Some((service, is_local)) = chooser.service(way) else {
             return Vec::from_iter(self.leave(way, packet));
         };
         if way.from == OUTSIDE && !is_local {
@@ -221,7 +231,7 @@ impl<'a> Model<'a> {
             Probe::Tcp(_) => Probe::Tcp(80),
             _ => Probe::Udp(53),
         };
-        let endpoints = self.state.endpoints(service).into_iter();
+        let endpoints = chooser.state.endpoints(service).into_iter();
         endpoints
             .filter(|(_, pod)| !is_local || pod.node == node)
             .filter_map(|(name, _)| self.address(name, way))
