@@ -44,6 +44,7 @@ mod edges;
 mod index;
 mod pool;
 mod reader;
+mod subjects;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -67,6 +68,8 @@ pub(crate) type CellId = u32;
 pub(crate) trait Program: Debug + Sized + 'static {
     /// Name of a cell.
     type Key: Clone + Ord + Hash + Debug;
+    /// Something that the cells of several levels are about. See [`Program::subject`].
+    type Subject: Copy + Eq + Hash;
     /// Value of an input or a computed cell. Clones and comparisons have to be cheap: anything
     /// large is behind an `Arc`.
     type Value: Clone + PartialEq + Debug;
@@ -85,6 +88,9 @@ pub(crate) trait Program: Debug + Sized + 'static {
 
     /// The kind of the cell under a key.
     fn kind(key: &Self::Key) -> Kind;
+
+    /// The subject of a key that consists of nothing else. All keys of its level must have one.
+    fn subject(key: &Self::Key) -> Option<Self::Subject>;
 
     /// When the cell under a key exists. The same for all keys of one level and kind.
     fn upkeep(key: &Self::Key) -> Upkeep;
@@ -296,8 +302,13 @@ impl<P: Program> Engine<P> {
     }
 
     /// The values of all cells of one type, in no particular order.
-    pub(crate) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
-        self.cells.values()
+    pub(crate) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = &C::Value> {
+        self.cells.values::<C>()
+    }
+
+    /// Like [`Engine::values`], with their keys. Leaves out the cells that are about a subject.
+    pub(crate) fn entries<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
+        self.cells.entries()
     }
 
     /// The keys of all cells, in no particular order.
@@ -384,6 +395,7 @@ impl<P: Program> Engine<P> {
 
     fn compute(&mut self, id: CellId) {
         self.cells.set_state(id, State::Current);
+        self.cells.focus(id);
         let key = self.cells.key(id);
         let old = self.cells.replace(id, None);
         self.computed += 1;
@@ -584,17 +596,14 @@ impl<P: Program> Engine<P> {
 
     /// Returns the cell under a key. If there is none, creates it, and queues it if it is computed.
     fn intern(&mut self, key: P::Key) -> CellId {
-        let hash = KeyHash::of(&key);
-        if let Some(id) = self.index.find_by(&self.cells, hash, &key) {
+        if let Some(id) = self.index.find(&self.cells, &key) {
             return id;
         }
-        let is_sparse = P::upkeep(&key) == Upkeep::Sparse;
-        let id = self.cells.insert(key);
-        if is_sparse {
-            let readers = Vec::from_iter(self.absent.readers(hash));
+        if P::upkeep(&key) == Upkeep::Sparse {
+            let readers = Vec::from_iter(self.absent.readers(KeyHash::of(&key)));
             readers.into_iter().for_each(|reader| self.queue(reader));
         }
-        self.index.insert(&self.cells, hash, id);
+        let id = self.index.insert(&mut self.cells, key);
         if self.cells.kind(id) == Kind::Computed {
             self.queue(id);
         }
@@ -640,8 +649,7 @@ impl<P: Program> Engine<P> {
         if let Some(members) = self.cells.members_mut(id) {
             *members = SmallMap::default();
         }
-        self.index.remove(&key, id);
-        self.cells.remove(id);
+        self.index.remove(&mut self.cells, &key, id);
         if value.is_some() {
             self.program.replaced((id, &key), value.as_ref(), None);
         }

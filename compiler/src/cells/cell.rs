@@ -76,7 +76,7 @@ use crate::routing::route::model as route;
 use crate::routing::router_policy::model as router_policy;
 use crate::service::balancer::model as balancer;
 use crate::tunnel::direct::model as direct;
-use define::{define_cells, implement, kind_of, upkeep_of, value_of};
+use define::{about, define_cells, implement, kind_of, subject_of, upkeep_of, value_of};
 
 pub use context::{Assignments, HolderChanges};
 pub(crate) use context::{Context, Contribution, Replaced};
@@ -731,7 +731,7 @@ impl Engine {
 
     /// The values of all cells of one row of the table, as of the last run, in no particular order.
     pub(crate) fn every<C: Holding>(&self) -> impl Iterator<Item = &C::Value> {
-        self.values::<C>().map(|(_, value)| value)
+        self.values::<C>()
     }
 
     /// The unit that has compiled a flow. The flows that a node makes itself count as common ones.
@@ -742,7 +742,7 @@ impl Engine {
 
     /// Every unit with its flows.
     pub(crate) fn units(&self) -> impl Iterator<Item = (&unit::Unit, &Arc<unit::CompiledUnit>)> {
-        self.values::<CompiledUnit>()
+        self.entries::<CompiledUnit>()
             .map(|(key, unit)| (&key.0, unit))
     }
 
@@ -750,7 +750,7 @@ impl Engine {
     pub(crate) fn placed(&self) -> impl Iterator<Item = (&unit::Unit, unit::PlacedUnit)> {
         let compiled = self.units();
         let compiled = compiled.filter_map(|(key, it)| Some((key, unit::PlacedUnit::of(it)?)));
-        let resolved = self.values::<PlacedUnit>();
+        let resolved = self.entries::<PlacedUnit>();
         compiled.chain(resolved.map(|(key, it)| (&key.0, unit::PlacedUnit::Resolved(it.clone()))))
     }
 }

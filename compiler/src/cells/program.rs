@@ -3,6 +3,8 @@
 //! The engine knows no particular cell. This file implements its `Program` trait, and generates
 //! from the table a `match` that calls the right function for each kind of cell.
 
+use uuid::Uuid;
+
 use crate::cells::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
 use crate::edge::{gateway_port, holder};
@@ -21,6 +23,7 @@ use crate::tunnel::direct;
 
 impl Program for Context {
     type Key = Key;
+    type Subject = Uuid;
     type Value = Value;
     type Member = Member;
     type Contribution = Contribution;
@@ -34,6 +37,10 @@ impl Program for Context {
 
     fn kind(key: &Key) -> Kind {
         key.kind()
+    }
+
+    fn subject(key: &Key) -> Option<Uuid> {
+        key.subject()
     }
 
     fn upkeep(key: &Key) -> Upkeep {

@@ -13,11 +13,13 @@ use weft_schema::internal::SmallMap;
 use super::cell_set::CellSet;
 use super::column::{Column, Typed};
 use super::edges::Edges;
+use super::subjects::{Number, Subjects};
 use super::{CELLS_MAX, CellId, Kind, Program, Tally, Upkeep};
 
 /// See the [module](self).
 pub(super) struct Cells<P: Program> {
     blocks: Vec<Block<P>>,
+    subjects: Subjects<P::Subject>,
     /// By level and kind.
     vacancies: Vec<[Vacancies; 3]>,
     /// Numbers that became free in this run. Queues may still name them.
@@ -32,6 +34,8 @@ struct Block<P: Program> {
     /// Ends with the last cell that has had a reader. Most units never have one.
     readers: Vec<CellSet>,
     column: Column<P>,
+    /// Empty unless the cells are about subjects.
+    subjects: Vec<Number>,
     /// Empty unless the cells are relations.
     members: Vec<SmallMap<P::Member, Tally>>,
     /// Empty unless the cells are computed.
@@ -43,7 +47,7 @@ struct Block<P: Program> {
 pub(super) enum State {
     Current,
     Queued,
-    /// The cell was dropped. Its key stays until another cell gets the number.
+    /// The cell was dropped. A key without a subject stays until another cell gets the number.
     Free,
 }
 
@@ -59,6 +63,7 @@ impl<P: Program> Cells<P> {
     pub(super) fn new() -> Cells<P> {
         Cells {
             blocks: Vec::new(),
+            subjects: Subjects::new(P::LEVELS),
             vacancies: vec![Default::default(); P::LEVELS],
             freed: Vec::new(),
         }
@@ -78,17 +83,25 @@ impl<P: Program> Cells<P> {
             let id = CellId::try_from(number * BLOCK + self.blocks[number].grow());
             (id.ok().filter(|it| *it < CELLS_MAX)).expect("fewer than 2^31 cells fit in memory")
         });
+        let subject = P::subject(&key).map(|it| self.subjects.insert(it, level, id));
         let (block, at) = self.place_mut(id);
         block.states[at] = State::Current;
         if let Some(readers) = block.readers.get_mut(at) {
             *readers = CellSet::NONE;
         }
-        block.column.set_key(at, key);
+        match (subject, block.subjects.get_mut(at)) {
+            (Some(subject), Some(free)) => *free = subject,
+            (Some(subject), None) => block.subjects.push(subject),
+            (None, _) => block.column.set_key(at, key),
+        }
         id
     }
 
     /// Frees the number of a cell. The caller has taken its value, members and edges.
     pub(super) fn remove(&mut self, id: CellId) {
+        if let Some(subject) = self.subject(id) {
+            self.subjects.remove(subject, self.level(id));
+        }
         self.set_state(id, State::Free);
         self.freed.push(id);
     }
@@ -106,6 +119,24 @@ impl<P: Program> Cells<P> {
         let blocks = (0..).step_by(BLOCK).zip(&self.blocks);
         let states = blocks.flat_map(|(first, block)| (first..).zip(&block.states));
         states.filter_map(|(id, state)| (*state != State::Free).then_some(id))
+    }
+
+    /// Returns the cell of a level that is about a subject.
+    pub(super) fn about(&self, subject: P::Subject, level: usize) -> Option<CellId> {
+        self.subjects.find(subject, level)
+    }
+
+    /// Returns the number of the subject that a cell is about.
+    pub(super) fn subject(&self, id: CellId) -> Option<Number> {
+        let (block, at) = self.place(id);
+        block.subjects.get(at).copied()
+    }
+
+    /// Prepares for look-ups of the other cells about this cell's subject.
+    pub(super) fn focus(&mut self, id: CellId) {
+        if let Some(subject) = self.subject(id) {
+            self.subjects.expect(subject);
+        }
     }
 
     pub(super) fn level(&self, id: CellId) -> usize {
@@ -146,7 +177,8 @@ impl<P: Program> Cells<P> {
 
     pub(super) fn key(&self, id: CellId) -> P::Key {
         let (block, at) = self.place(id);
-        block.column.key(at)
+        let subject = block.subjects.get(at).map(|it| self.subjects.get(*it));
+        block.column.key(at, subject)
     }
 
     pub(super) fn has_key(&self, id: CellId, key: &P::Key) -> bool {
@@ -162,12 +194,19 @@ impl<P: Program> Cells<P> {
     /// Returns the value of a cell of the type `C`.
     pub(super) fn value<C: Typed<P>>(&self, id: CellId) -> Option<&C::Value> {
         let (block, at) = self.place(id);
-        block.column.entries::<C>().get(at)?.1.as_ref()
+        block.column.entries::<C>().1.get(at)?.as_ref()
     }
 
-    /// Returns the cells of the type `C` that have a value.
-    pub(super) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
-        let entries = self.blocks.iter().flat_map(|it| it.column.entries::<C>());
+    /// Returns the values of all cells of the type `C`.
+    pub(super) fn values<C: Typed<P>>(&self) -> impl Iterator<Item = &C::Value> {
+        let blocks = self.blocks.iter();
+        blocks.flat_map(|it| it.column.entries::<C>().1).flatten()
+    }
+
+    /// Returns the cells of the type `C` that have a value, and are about no subject.
+    pub(super) fn entries<C: Typed<P>>(&self) -> impl Iterator<Item = (&C, &C::Value)> {
+        let columns = self.blocks.iter().map(|it| it.column.entries::<C>());
+        let entries = columns.flat_map(|(keys, values)| keys.iter().zip(values));
         entries.filter_map(|(key, value)| Some((key, value.as_ref()?)))
     }
 
@@ -220,13 +259,15 @@ impl<P: Program> Block<P> {
             states: Vec::new(),
             readers: Vec::new(),
             column: P::column(key),
+            subjects: Vec::new(),
             members: Vec::new(),
             edges: Vec::new(),
         }
     }
 
-    /// Makes room for one more cell, except in the column. Returns its position.
+    /// Makes room for one more cell, except for its key. Returns its position.
     fn grow(&mut self) -> usize {
+        self.column.grow();
         match self.kind {
             Kind::Input => {}
             Kind::Computed => self.edges.push(Edges::default()),

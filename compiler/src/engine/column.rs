@@ -2,7 +2,7 @@
 //!
 //! The engine passes keys and values around as two enums, which are as large as their largest
 //! variant. Most cells need a third of that. So cells of one type share a *column*, which stores
-//! only the fields of their variant.
+//! only the fields of their variant. It stores no keys of cells about a subject (`subjects.rs`).
 
 use std::any::Any;
 
@@ -15,6 +15,9 @@ pub(crate) trait Typed<P: Program>: Clone + Send + Sync + 'static {
 
     /// Unwraps a key. `None` if it is that of another type of cell.
     fn from_key(key: P::Key) -> Option<Self>;
+
+    /// Returns the key about a subject. `None` unless keys of this type have one.
+    fn about(subject: P::Subject) -> Option<Self>;
 
     /// Returns the key for the engine.
     fn into_key(self) -> P::Key;
@@ -34,35 +37,46 @@ pub(crate) struct Column<P: Program>(Box<dyn Erased<P>>);
 
 /// The operations of the engine, which does not know the type of a column.
 trait Erased<P: Program>: Any + Send + Sync {
+    fn grow(&mut self);
     fn set_key(&mut self, at: usize, key: P::Key);
-    fn key(&self, at: usize) -> P::Key;
+    fn key(&self, at: usize, subject: Option<P::Subject>) -> P::Key;
     fn has_key(&self, at: usize, key: &P::Key) -> bool;
     fn has_value(&self, at: usize) -> bool;
     fn replace(&mut self, at: usize, value: Option<P::Value>) -> Option<P::Value>;
 }
 
-struct Entries<P: Program, C: Typed<P>>(Vec<(C, Option<C::Value>)>);
+struct Entries<P: Program, C: Typed<P>> {
+    keys: Vec<C>,
+    values: Vec<Option<C::Value>>,
+}
 
 impl<P: Program> Column<P> {
     /// Creates an empty column for cells of the type `C`.
     pub(crate) fn of<C: Typed<P>>() -> Column<P> {
-        Column(Box::new(Entries::<P, C>(Vec::new())))
+        let (keys, values) = (Vec::new(), Vec::new());
+        Column(Box::new(Entries::<P, C> { keys, values }))
     }
 
-    /// Returns all keys and values. Empty if the column has another type.
-    pub(super) fn entries<C: Typed<P>>(&self) -> &[(C, Option<C::Value>)] {
+    /// Returns all keys and all values. Both are empty if the column has another type.
+    pub(super) fn entries<C: Typed<P>>(&self) -> (&[C], &[Option<C::Value>]) {
         let entries: &dyn Any = &*self.0;
         let entries = entries.downcast_ref::<Entries<P, C>>();
-        entries.map_or(&[], |it| &it.0)
+        entries.map_or((&[], &[]), |it| (&it.keys, &it.values))
     }
 
-    /// Puts a cell without a value at a position, which may be the next new one.
+    /// Adds a position without a value.
+    pub(super) fn grow(&mut self) {
+        self.0.grow();
+    }
+
+    /// Sets the key of a position, which may be the first one without a key.
     pub(super) fn set_key(&mut self, at: usize, key: P::Key) {
         self.0.set_key(at, key);
     }
 
-    pub(super) fn key(&self, at: usize) -> P::Key {
-        self.0.key(at)
+    /// Returns the key about a subject, or else the one that was set.
+    pub(super) fn key(&self, at: usize, subject: Option<P::Subject>) -> P::Key {
+        self.0.key(at, subject)
     }
 
     pub(super) fn has_key(&self, at: usize, key: &P::Key) -> bool {
@@ -80,29 +94,34 @@ impl<P: Program> Column<P> {
 }
 
 impl<P: Program, C: Typed<P>> Erased<P> for Entries<P, C> {
+    fn grow(&mut self) {
+        self.values.push(None);
+    }
+
     fn set_key(&mut self, at: usize, key: P::Key) {
-        let entry = (C::from_key(key).expect(OF_ITS_TYPE), None);
-        match self.0.get_mut(at) {
-            Some(free) => *free = entry,
-            None => self.0.push(entry),
+        let key = C::from_key(key).expect(OF_ITS_TYPE);
+        match self.keys.get_mut(at) {
+            Some(free) => *free = key,
+            None => self.keys.push(key),
         }
     }
 
-    fn key(&self, at: usize) -> P::Key {
-        self.0[at].0.clone().into_key()
+    fn key(&self, at: usize, subject: Option<P::Subject>) -> P::Key {
+        let about = subject.and_then(C::about);
+        about.unwrap_or_else(|| self.keys[at].clone()).into_key()
     }
 
     fn has_key(&self, at: usize, key: &P::Key) -> bool {
-        self.0[at].0.is(key)
+        self.keys[at].is(key)
     }
 
     fn has_value(&self, at: usize) -> bool {
-        self.0[at].1.is_some()
+        self.values[at].is_some()
     }
 
     fn replace(&mut self, at: usize, value: Option<P::Value>) -> Option<P::Value> {
         let value = value.map(|it| C::unwrap(it).expect(OF_ITS_TYPE));
-        std::mem::replace(&mut self.0[at].1, value).map(C::wrap)
+        std::mem::replace(&mut self.values[at], value).map(C::wrap)
     }
 }
 

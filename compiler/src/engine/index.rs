@@ -1,10 +1,10 @@
-//! The hash table that finds a cell by its key. It stores only the cells' numbers, because the
-//! keys are in the cells, and even a hash of each would double its size.
+//! Finds a cell by its key: by its subject (`subjects.rs`), or else in a hash table. That table
+//! stores only the cells' numbers, because even a hash of each key would double its size.
 //!
 //! In a large network, a look-up spends most of its time on cache misses. A key is an enum, and a
-//! computation often reads several variants with the same fields, such as `SwitchPort(port)` and
-//! `Place(port)`. So the position in the table depends only on the fields, and such keys are stored
-//! next to each other.
+//! computation often reads several variants with the same fields, such as the rows and the binding
+//! with a port's name. So the position in the table depends only on the fields, and such keys are
+//! stored next to each other.
 
 use std::hash::{Hash, Hasher};
 
@@ -21,22 +21,25 @@ pub(super) struct Index(DenseTable<CellId>);
 impl Index {
     /// The cell under a key.
     pub(super) fn find<P: Program>(&self, cells: &Cells<P>, key: &P::Key) -> Option<CellId> {
-        self.find_by(cells, KeyHash::of(key), key)
+        if let Some(subject) = P::subject(key) {
+            return cells.about(subject, P::level(key));
+        }
+        let has_key = |id: &CellId| cells.has_key(*id, key);
+        self.0.find(KeyHash::of(key).spread(), has_key).copied()
     }
 
-    /// The cell under a key with this hash.
-    pub(super) fn find_by<P: Program>(
-        &self,
-        cells: &Cells<P>,
-        hash: KeyHash,
-        key: &P::Key,
-    ) -> Option<CellId> {
-        let has_key = |id: &CellId| cells.has_key(*id, key);
-        self.0.find(hash.spread(), has_key).copied()
+    /// Adds a cell without a value, under a key that has none. Returns its number.
+    pub(super) fn insert<P: Program>(&mut self, cells: &mut Cells<P>, key: P::Key) -> CellId {
+        let hash = P::subject(&key).is_none().then(|| KeyHash::of(&key));
+        let id = cells.insert(key);
+        if let Some(hash) = hash {
+            self.list(cells, hash, id);
+        }
+        id
     }
 
     /// Adds the only one of `cells` that the table lacks.
-    pub(super) fn insert<P: Program>(&mut self, cells: &Cells<P>, hash: KeyHash, id: CellId) {
+    fn list<P: Program>(&mut self, cells: &Cells<P>, hash: KeyHash, id: CellId) {
         let hash_of = |id: &CellId| KeyHash::of(&cells.key(*id)).spread();
         if self.0.fits(1) {
             self.0.insert_unique(hash.spread(), id, hash_of);
@@ -44,15 +47,18 @@ impl Index {
         }
         // The table would grow by reading the cells in its own order, with a cache miss for each.
         self.0 = DenseTable::with_capacity(self.0.len() + 1);
-        for id in cells.ids() {
+        for id in cells.ids().filter(|id| cells.subject(*id).is_none()) {
             self.0.insert_unique(hash_of(&id), id, hash_of);
         }
     }
 
-    /// Removes the cell that had this key.
-    pub(super) fn remove(&mut self, key: &impl Hash, id: CellId) {
-        let hash = KeyHash::of(key).spread();
-        self.0.remove(hash, |known| *known == id);
+    /// Removes the cell under a key. The caller has taken its value, members and edges.
+    pub(super) fn remove<P: Program>(&mut self, cells: &mut Cells<P>, key: &P::Key, id: CellId) {
+        if P::subject(key).is_none() {
+            let hash = KeyHash::of(key).spread();
+            self.0.remove(hash, |known| *known == id);
+        }
+        cells.remove(id);
     }
 }
 

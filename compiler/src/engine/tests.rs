@@ -44,6 +44,10 @@ impl Typed<Arithmetic> for Key {
         Some(key)
     }
 
+    fn about(number: u8) -> Option<Key> {
+        Some(Key::Number(number))
+    }
+
     fn into_key(self) -> Key {
         self
     }
@@ -63,6 +67,7 @@ impl Typed<Arithmetic> for Key {
 
 impl Program for Arithmetic {
     type Key = Key;
+    type Subject = u8;
     type Value = i32;
     type Member = u8;
     type Contribution = u8;
@@ -85,6 +90,13 @@ impl Program for Arithmetic {
             Key::Number(_) | Key::Count => Kind::Input,
             Key::Odd => Kind::Relation,
             _ => Kind::Computed,
+        }
+    }
+
+    fn subject(key: &Key) -> Option<u8> {
+        match key {
+            Key::Number(number) => Some(*number),
+            _ => None,
         }
     }
 
@@ -233,7 +245,7 @@ fn a_cell_is_dropped_with_its_last_reader_and_its_emissions_end() {
     run(&mut engine);
     assert_eq!(engine.value(&Key::Half(1)), None);
     assert!(engine.members(&Key::Odd).is_empty());
-    let keys: Vec<&Key> = engine.values::<Key>().map(|(key, _)| key).collect();
+    let keys: Vec<&Key> = engine.entries::<Key>().map(|(key, _)| key).collect();
     assert_eq!(keys, [&Key::Sum]);
     let dropped = (Key::Half(1), Some(3), None);
     assert!(engine.program().replaced.contains(&dropped));
@@ -329,7 +341,8 @@ proptest! {
         numbers.into_iter().for_each(|(number, value)| set(&mut fresh, number, value));
         run(&mut fresh);
         let values = |engine: &Engine<Arithmetic>| {
-            engine.values::<Key>().map(|(key, value)| (*key, *value)).collect::<BTreeMap<_, _>>()
+            let keys = engine.keys();
+            keys.filter_map(|key| Some((key, *engine.value(&key)?))).collect::<BTreeMap<_, _>>()
         };
         prop_assert_eq!(values(&changed), values(&fresh));
         let odd = |engine: &Engine<Arithmetic>| {

@@ -6,6 +6,8 @@
 //! its value or its members. So code that reads a cell gets that type, and never matches on the
 //! enums.
 
+use std::any::Any;
+
 /// Makes a type for each row, and the enums `Key` and `Value` with a variant for each.
 macro_rules! define_cells {
     ($(
@@ -36,6 +38,13 @@ macro_rules! define_cells {
                 enum Position { $($name),+ }
                 match self {
                     $(Key::$name { .. } => Position::$name as usize,)+
+                }
+            }
+
+            /// The UUID of a key that has no other field.
+            pub(crate) fn subject(&self) -> Option<Uuid> {
+                match self {
+                    $(Key::$name $(($($field),+))? => subject_of!($($($field)+)?),)+
                 }
             }
 
@@ -84,6 +93,10 @@ macro_rules! define_cells {
                     }
                 }
 
+                fn about(subject: Uuid) -> Option<$name> {
+                    about!($name subject $($($field)+)?)
+                }
+
                 fn into_key(self) -> Key {
                     self.into()
                 }
@@ -114,6 +127,32 @@ macro_rules! define_cells {
             implement!($form $name $value);
         )+
     };
+}
+
+macro_rules! subject_of {
+    ($field:ident) => {
+        define::as_type($field)
+    };
+    ($($field:ident)*) => {{
+        $(let _ = $field;)*
+        None
+    }};
+}
+
+/// Reverts [`subject_of`].
+macro_rules! about {
+    ($name:ident $subject:ident $field:ident) => {
+        define::as_type(&$subject).map($name)
+    };
+    ($name:ident $subject:ident $($field:ident)*) => {{
+        let _ = $subject;
+        None
+    }};
+}
+
+/// Returns a value if it is a `T`. A macro cannot compare the types of fields.
+pub(super) fn as_type<T: Clone + 'static>(value: &impl Any) -> Option<T> {
+    (value as &dyn Any).downcast_ref().cloned()
 }
 
 /// Type of a cell's value. A relation has none, because the engine keeps its members.
@@ -183,4 +222,4 @@ macro_rules! implement {
     };
 }
 
-pub(super) use {define_cells, implement, kind_of, upkeep_of, value_of};
+pub(super) use {about, define_cells, implement, kind_of, subject_of, upkeep_of, value_of};
