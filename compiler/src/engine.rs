@@ -18,7 +18,8 @@
 //!
 //! A *run* brings all cells up to date after inputs have changed. Every key has a level, and a cell
 //! reads lower levels only. The engine works level by level. So it computes each cell at most once
-//! in a run, when all values that the cell may read are final.
+//! in a run, when all values that the cell may read are final. The exception are the cells that
+//! lose a conflict, see [`Program::arbiter`].
 //!
 //! Apart from its value, a computation can *emit* three things. Each holds until the cell is
 //! dropped, or is computed again and no longer emits it:
@@ -94,6 +95,10 @@ pub(crate) trait Program: Debug + Sized + 'static {
 
     /// When the cell under a key exists. The same for all keys of one level and kind.
     fn upkeep(key: &Self::Key) -> Upkeep;
+
+    /// The computed cell that is demanded while a relation has several members. It may emit members
+    /// into lower levels, which are then computed again. These must not change the relation.
+    fn arbiter(relation: &Self::Key) -> Option<Self::Key>;
 
     /// Returns an empty column for cells like the one under a key. All keys of one level and kind
     /// must have the same type.
@@ -516,7 +521,15 @@ impl<P: Program> Engine<P> {
 
     fn apply(&mut self, emitted: Emitted<P>, is_added: bool) {
         match emitted {
-            Emission::Member(id, member) => self.emit_member(id, member, is_added),
+            Emission::Member(id, member) => {
+                let had_several = self.cells.members(id).len() > 1;
+                self.emit_member(id, member, is_added);
+                if had_several != (self.cells.members(id).len() > 1)
+                    && let Some(arbiter) = P::arbiter(&self.cells.key(id))
+                {
+                    self.emit(Emission::Demand(arbiter), !had_several);
+                }
+            }
             Emission::Demand(id) => self.emit_demand(id, is_added),
             Emission::Contribution(contribution) => {
                 for consequence in self.program.contribute(&contribution, is_added) {

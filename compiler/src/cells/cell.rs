@@ -14,7 +14,7 @@
 //!
 //! **The order matters.** A cell reads only cells above it in the table, and puts members only into
 //! relations below it. So the position of a row is its level in the [engine](crate::engine), which
-//! asserts both rules.
+//! asserts both rules. Only [`Contest`] puts members into a relation above it.
 //!
 //! A new kind of cell is one more row, and its function. Each row becomes a type by which the cell
 //! is read: `reader.read(cell::SwitchPort(port))` is an `Option<&Arc<SwitchPort>>`. A computed cell
@@ -80,7 +80,9 @@ use define::{about, define_cells, implement, kind_of, subject_of, upkeep_of, val
 
 pub use context::{Assignments, HolderChanges};
 pub(crate) use context::{Context, Contribution, Replaced};
-pub(crate) use member::{Claim, ConnectedNetwork, Entry, Holder, Joined, Member, Obstacle};
+pub(crate) use member::{
+    Claim, Claimed, ConnectedNetwork, Entry, Holder, Joined, Loss, Member, Obstacle,
+};
 pub(crate) use reader::Reader;
 
 /// The engine that computes the cells.
@@ -293,8 +295,10 @@ macro_rules! table {
     computed NeighbourAge(router: Uuid) -> u16 = neighbour::age;
     /// Warns that a type of switch ports is not supported.
     computed UnservedType(kind: Arc<str>) -> () = switch_port::unserved_type;
-    /// A switch port, parsed from its row.
-    computed ParsedSwitchPort(port: Uuid) -> model::ParsedSwitchPort = switch_port::parse;
+    /// What a switch port claims, but another port has. Filled by [`Contest`].
+    sparse Losses(port: Uuid) -> Loss;
+    /// A switch port with the addresses that it owns.
+    computed SwitchPort(port: Uuid) -> Arc<model::SwitchPort> = switch_port::parse;
     /// A router port, parsed from its row.
     computed ParsedRouterPort(port: Uuid) -> Arc<model::ParsedRouterPort> = router_port::parse;
     /// Reports invalid members of a set of addresses.
@@ -346,6 +350,8 @@ macro_rules! table {
     relation PortsOfTable(router: Uuid, table: Arc<str>) -> Uuid;
     /// Datapaths that are joined by ports.
     relation Links -> Joined;
+    /// The switch of a valid port without a [`SwitchPort`], such as one of type `router`.
+    relation SwitchOfPassive(port: Uuid) -> Uuid;
     /// Router ports on a switch.
     relation RouterPortsOn(switch: Uuid) -> Uuid;
     /// Ports that claim a MAC on a switch.
@@ -367,12 +373,12 @@ macro_rules! table {
 
     // Ports and addresses, each with one owner.
 
+    /// Decides between several claims.
+    computed Contest(claimed: Claimed) -> () = claims::contest;
     /// A router port without its networks, which change more often than the rest.
     computed RouterPort(port: Uuid) -> Arc<model::RouterPort> = router_port::summarize;
     /// Further addresses of a router port in its networks. `None` if it has none.
     computed SecondaryAddresses(port: Uuid) -> Arc<Vec<IpNet>> = router_port::secondary;
-    /// A switch port with the addresses that it owns.
-    computed SwitchPort(port: Uuid) -> Arc<model::SwitchPort> = switch_port::resolve_claims;
     /// Networks that are connected to a router by a port.
     computed Connected(port: Uuid) -> Arc<Vec<IpNet>> = router_port::connected;
     /// The component that each joined datapath is in, named by its lowest datapath.

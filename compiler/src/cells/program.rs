@@ -12,7 +12,7 @@ use crate::engine::{CellId, Column, Consequence, Kind, Program, Upkeep};
 use crate::guest::dns;
 use crate::guest::{advertisement, dhcp};
 use crate::network::topology::{
-    domain, enrolment, external, flood, localnet, localport, named_sets, neighbour, place,
+    claims, domain, enrolment, external, flood, localnet, localport, named_sets, neighbour, place,
     residence, router_port, row, switch_port, unserved,
 };
 use crate::network::unit;
@@ -45,6 +45,10 @@ impl Program for Context {
 
     fn upkeep(key: &Key) -> Upkeep {
         key.upkeep()
+    }
+
+    fn arbiter(relation: &Key) -> Option<Key> {
+        claims::contest_of(relation)
     }
 
     fn column(key: &Key) -> Column<Context> {

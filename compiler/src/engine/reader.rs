@@ -137,6 +137,11 @@ impl<'a, P: Program> Reader<'a, P> {
         self.emitted.push(emission);
     }
 
+    /// Emits a member into a relation of a lower level. Only an [arbiter](Program::arbiter) may.
+    pub(crate) fn emit_back(&mut self, relation: P::Key, member: P::Member) {
+        self.emitted.push(Emission::Member(relation, member));
+    }
+
     /// Reports a problem for as long as the cell has the value that is being computed.
     pub(crate) fn diagnose(&mut self, diagnostic: P::Diagnostic) {
         self.diagnostics.push(diagnostic);

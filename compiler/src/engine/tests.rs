@@ -108,6 +108,10 @@ impl Program for Arithmetic {
         }
     }
 
+    fn arbiter(_: &Key) -> Option<Key> {
+        None
+    }
+
     fn column(_: &Key) -> Column<Self> {
         Column::of::<Key>()
     }

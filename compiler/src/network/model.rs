@@ -26,7 +26,6 @@ pub(crate) use router_port::{
     Domains, HostRoutes, Link, ParsedRouterPort, PlainRouter, RouterPort,
 };
 pub(crate) use switch_port::{
-    Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, QOS_MAX_RATE, RareSettings,
-    SwitchPort,
+    Localnet, Nest, PortKind, ProbeOptions, QOS_MAX_RATE, RareSettings, SwitchPort,
 };
 pub(crate) use unserved::UnservedSettings;

@@ -16,6 +16,7 @@
 //! *claim* is such a member: rows that want the same unique value put themselves into one relation,
 //! and the `first` of them gets the value.
 
+pub(crate) mod claims;
 pub(crate) mod disabled;
 pub(crate) mod domain;
 pub(crate) mod enrolment;

@@ -157,8 +157,7 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn find_port(&self, name: &str) -> Option<(DatapathRef, Outlet)> {
         let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
-        let parsed = self.get(cell::ParsedSwitchPort(port))?;
-        let switch = DatapathRef::switch(parsed.claimed.switch);
+        let switch = DatapathRef::switch(self.switch_of_valid(port)?);
         if let Some(place) = self.get(cell::Localport(port)).and_then(|it| it.first()) {
             return Some((switch, Outlet::Bound(place.node.clone())));
         }
@@ -208,10 +207,15 @@ impl<'a> View<'a> {
         self.compiler.engine().all(relation).next().copied()
     }
 
+    /// Returns the switch of a port, unless the port is ignored.
+    fn switch_of_valid(&self, port: Uuid) -> Option<Uuid> {
+        let switch = self.get(cell::SwitchPort(port)).map(|it| it.switch);
+        switch.or_else(|| self.first(cell::SwitchOfPassive(port)))
+    }
+
     fn switch_outlet(&self, switch: Uuid, name: &str) -> Option<Outlet> {
         let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
-        let parsed = self.get(cell::ParsedSwitchPort(port))?;
-        if parsed.claimed.switch != switch {
+        if self.switch_of_valid(port)? != switch {
             return None;
         }
         let read = self.get(cell::SwitchPort(port));
@@ -339,8 +343,8 @@ impl Network for View<'_> {
         match datapath.kind {
             DatapathKind::Switch => self
                 .switch_ports(datapath.uuid)
-                .filter_map(|port| self.get(cell::ParsedSwitchPort(port)))
-                .map(|port| port.claimed.name.clone())
+                .filter(|port| self.switch_of_valid(*port).is_some())
+                .filter_map(|port| Some(self.get(cell::SwitchPortRow(port))?.name.shared()))
                 .collect(),
             DatapathKind::Router => {
                 let ports = self

@@ -7,10 +7,12 @@
 //! Must not: store more in a member than identifies it, because there are very many.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
 use uuid::Uuid;
+use weft_expr::Mac;
 
 use crate::network::node::NodeName;
 use crate::policy::acl::model::{PortSet, Recognition};
@@ -49,6 +51,24 @@ impl Claim {
             Claim::RouterPort(port) | Claim::SwitchPort(port) => port,
         }
     }
+}
+
+/// Something that only one port can have.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(crate) enum Claimed {
+    /// A MAC on a switch.
+    Mac(Uuid, Mac),
+    /// An IP address on a switch.
+    Address(Uuid, IpAddr),
+    /// A VLAN tag on the interface of the port with this name.
+    Tag(Arc<str>, u16),
+}
+
+/// A claim of a switch port that another port has won.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(crate) struct Loss {
+    pub(crate) claimed: Claimed,
+    pub(crate) holder: Claim,
 }
 
 /// Something that lists load balancers. It is unrelated to the holder of an address.
@@ -115,6 +135,7 @@ members! {
     Connected(ConnectedNetwork) in Box,
     Joined(Joined) in Box,
     Claim(Claim),
+    Loss(Loss) in Box,
     Holder(Holder),
     Obstacle(Obstacle),
     PortSet(PortSet),

@@ -99,6 +99,11 @@ impl<'a> Reader<'a> {
         self.emit(Emission::member(relation, member));
     }
 
+    /// Like `put`, for the arbiter of a relation. See [`engine::Program::arbiter`].
+    pub(crate) fn put_back<R: Relation>(&mut self, relation: R, member: R::Member) {
+        self.emit_back(relation.into(), member.into());
+    }
+
     /// Makes the engine compute another cell and keep it up to date, even if no cell reads it.
     pub(crate) fn demand(&mut self, cell: impl Into<Key>) {
         self.emit(Emission::demand(cell));

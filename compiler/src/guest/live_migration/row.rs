@@ -68,8 +68,8 @@ pub(crate) fn target(
         None => (&port.name, port.activation.filter(|_| !port.is_host)?),
         Some(nest) => {
             let parent = reader.first(cell::SwitchPortsNamed(Arc::clone(&nest.parent)))?;
-            let parent = reader.read(cell::ParsedSwitchPort(parent))?;
-            (&nest.parent, parent.claimed.activation?)
+            let parent = reader.read(cell::SwitchPort(parent))?;
+            (&nest.parent, parent.activation?)
         }
     };
     let binding = reader.read(cell::TargetBinding(Arc::clone(interface)));

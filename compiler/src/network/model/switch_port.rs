@@ -172,17 +172,6 @@ impl ProbeOptions {
     }
 }
 
-/// A switch port as its row describes it, before conflicts with other ports are resolved.
-#[derive(Clone, PartialEq, Debug)]
-pub(crate) struct ParsedSwitchPort {
-    pub(crate) kind: PortKind,
-    /// True if an element of `addresses` has a MAC without IP addresses.
-    pub(crate) has_bare_mac: bool,
-    /// The port with all addresses that it claims. It loses those that another port also claims
-    /// with higher precedence.
-    pub(crate) claimed: Arc<SwitchPort>,
-}
-
 /// Kind of a switch port.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PortKind {

@@ -16,21 +16,17 @@ use super::domain::nodes_of_domain;
 use super::residence::homes_of_port;
 use crate::cells::cell::{self, Obstacle, Reader};
 use crate::diagnostic::Diagnostic;
-use crate::network::model::{Link, ParsedSwitchPort, PortKind};
+use crate::network::model::Link;
 use crate::network::node::NodeName;
 use crate::output::compilation::unit::Unit;
 use crate::routing::route::model::NextHop;
 
-/// Records that the switch has unlisted hosts if this port suggests so. That is the case if it is
-/// virtual, or has `unknown`, a MAC without IP addresses, or port security that allows more than
-/// its own addresses.
-pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitchPort) {
-    let port = &parsed.claimed;
-    let is_virtual = port.kind == PortKind::Virtual;
-    if is_virtual || parsed.has_bare_mac || port.has_unlisted_addresses() {
-        reader.put(cell::Obstacles(port.switch), Obstacle::UnknownAddresses);
-        record(reader, port.switch, uuid);
-    }
+/// Records that a port suggests unlisted hosts on its switch. That is the case if it is virtual, or
+/// has `unknown`, a MAC without IP addresses, or port security that allows more than its own
+/// addresses.
+pub(super) fn of_port(reader: &mut Reader<'_>, switch: Uuid, port: Uuid) {
+    reader.put(cell::Obstacles(switch), Obstacle::UnknownAddresses);
+    record(reader, switch, port);
 }
 
 /// Records that a switch has unlisted hosts if no port has the next hop of this route.

@@ -328,10 +328,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         Value::SwitchPortRow(row) => {
             let mut all = vec![
                 Emission::member(cell::SwitchPortsNamed(row.name.shared()), row.uuid),
-                Emission::demand(cell::ParsedSwitchPort(row.uuid)),
+                Emission::demand(cell::SwitchPort(row.uuid)),
             ];
             if row.kind != "router" {
-                all.push(Emission::demand(cell::SwitchPort(row.uuid)));
                 all.push(Emission::demand(cell::Place(row.uuid)));
                 // A pod's port has no flows until it is bound, and then `Enrolled` demands them.
                 // Other ports have ARP and ND replies even while they are unbound.

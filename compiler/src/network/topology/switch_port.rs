@@ -1,10 +1,8 @@
-//! Parses switch ports, and resolves conflicts between the ports of a switch.
+//! Parses switch ports.
 //!
-//! There are two steps. [`parse`] reads one row, and *claims* its MACs, IP addresses and VLAN tag.
-//! [`resolve_claims`] then keeps those for which this port has the first claim, and reports the
-//! others. So if two ports list the same address, exactly one of them gets it.
+//! A port *claims* its MACs, IP addresses and VLAN tag, and keeps those for which it has the first
+//! claim (`claims.rs`). So if two ports list the same address, exactly one of them gets it.
 
-use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -15,13 +13,13 @@ use weft_schema::internal::{PortRow, cover};
 use weft_schema::keys;
 
 use super::listed::listed_twice;
-use super::{neighbour, router_port};
-use crate::cells::cell::{self, Claim, Obstacle, Reader, Relation};
+use super::{claims, neighbour, router_port};
+use crate::cells::cell::{self, Obstacle, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::guest::live_migration;
 use crate::network::model::address::{self, Address, Security};
 use crate::network::model::{
-    Derived, Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, RareSettings, SwitchPort,
+    Derived, Localnet, Nest, PortKind, ProbeOptions, RareSettings, SwitchPort,
 };
 
 /// A diagnostic about a switch port.
@@ -29,8 +27,9 @@ pub(crate) fn diagnostic(row: &PortRow, column: &'static str, message: String) -
     Diagnostic::of(row, &row.name, column, message)
 }
 
-/// Parses a row, and claims its MACs and addresses.
-pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchPort> {
+/// Parses a row, and claims its MACs and addresses. Returns `None` for a port that is ignored, for
+/// one of type `router`, and for a nested port if another port has its tag.
+pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
     let row = reader.read(cell::SwitchPortRow(port)).cloned()?;
     let switch = reader.first(cell::SwitchesOf(port))?;
     let name: Arc<str> = row.name.shared();
@@ -64,16 +63,14 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
             return None;
         }
     };
-    if let Some(nest) = &nest {
-        let claims = cell::TagClaims(Arc::clone(&nest.parent), nest.tag);
-        reader.put(claims, Claim::SwitchPort(port));
-        if reader.is_empty(cell::SwitchPortsNamed(Arc::clone(&nest.parent))) {
-            let message = format!(
-                "the parent port {:?} does not exist; create it, or correct the name",
-                nest.parent
-            );
-            reader.diagnose(diagnostic(&row, "parent_name", message));
-        }
+    if let Some(nest) = &nest
+        && reader.is_empty(cell::SwitchPortsNamed(Arc::clone(&nest.parent)))
+    {
+        let message = format!(
+            "the parent port {:?} does not exist; create it, or correct the name",
+            nest.parent
+        );
+        reader.diagnose(diagnostic(&row, "parent_name", message));
     }
     let rare = RareSettings {
         other_security: Vec::new(),
@@ -84,6 +81,10 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
         activation: live_migration::row::activation(reader, &row),
     };
+    if kind == PortKind::Router {
+        reader.put(cell::SwitchOfPassive(port), switch);
+        return None;
+    }
     let mut parsed = SwitchPort {
         kind,
         name,
@@ -95,25 +96,26 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         is_covered: kind == PortKind::Interface && rare.nest.is_none() && cover::is_beside(&row),
         rare: rare.boxed(),
     };
-    let mut has_bare_mac = false;
-    if kind != PortKind::Router {
-        has_bare_mac = read_addresses(reader, &row, &mut parsed);
-        parsed.set_security(read_security(reader, &row));
-        note_aliases(reader, port, &parsed);
-        // A parent may also list the address of a virtual port, which is no conflict.
-        let claimed = parsed.addresses.iter();
-        for (mac, ips) in claimed.filter(|_| kind != PortKind::Virtual) {
-            reader.put(cell::MacClaims(switch, *mac), Claim::SwitchPort(port));
-            for ip in ips {
-                reader.put(cell::AddressClaims(switch, *ip), Claim::SwitchPort(port));
-            }
-        }
+    let has_bare_mac = read_addresses(reader, &row, &mut parsed);
+    parsed.set_security(read_security(reader, &row));
+    note_aliases(reader, port, &parsed);
+    let has_unlisted_hosts =
+        kind == PortKind::Virtual || has_bare_mac || parsed.has_unlisted_addresses();
+    // A parent may also list the address of a virtual port, which is no conflict.
+    if kind != PortKind::Virtual {
+        claims::claim(reader, port, &parsed);
     }
-    Some(ParsedSwitchPort {
-        kind,
-        has_bare_mac,
-        claimed: Arc::new(parsed),
-    })
+    let Some(owned) = claims::without_losses(reader, &row, parsed) else {
+        reader.put(cell::SwitchOfPassive(port), switch);
+        return None;
+    };
+    if owned.localnet.is_some() {
+        reader.put(cell::Obstacles(switch), Obstacle::PhysicalNetwork);
+        reader.put(cell::LocalnetsOf(switch), port);
+    } else if has_unlisted_hosts && kind != PortKind::Localport {
+        neighbour::of_port(reader, switch, port);
+    }
+    Some(Arc::new(owned))
 }
 
 fn kind(reader: &mut Reader<'_>, row: &PortRow) -> Option<PortKind> {
@@ -349,98 +351,6 @@ fn read_security(reader: &mut Reader<'_>, row: &PortRow) -> Vec<Security> {
         security.push(Security::default());
     }
     security
-}
-
-/// Returns the port without the MACs and addresses that belong to other ports. Returns `None` for a
-/// port of type `router`, and for a nested port if another port has its tag.
-pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
-    let read = reader.read(cell::ParsedSwitchPort(port)).cloned()?;
-    let parsed = &read.claimed;
-    if read.kind == PortKind::Router {
-        return None;
-    }
-    if read.kind == PortKind::Virtual {
-        neighbour::of_port(reader, port, &read);
-        return Some(read.claimed);
-    }
-    if let Some(nest) = &parsed.nest
-        && let claims = cell::TagClaims(Arc::clone(&nest.parent), nest.tag)
-        && !holds(
-            reader,
-            claims,
-            port,
-            "tag",
-            &format!("tag {} of {:?}", nest.tag, nest.parent),
-        )
-    {
-        return None;
-    }
-    let mut addresses = Vec::new();
-    for (mac, ips) in &parsed.addresses {
-        if !holds(
-            reader,
-            cell::MacClaims(parsed.switch, *mac),
-            port,
-            "addresses",
-            mac,
-        ) {
-            continue;
-        }
-        let mut kept = Vec::new();
-        for ip in ips {
-            if holds(
-                reader,
-                cell::AddressClaims(parsed.switch, *ip),
-                port,
-                "addresses",
-                ip,
-            ) {
-                kept.push(*ip);
-            }
-        }
-        addresses.push((*mac, kept));
-    }
-    if parsed.localnet.is_some() {
-        reader.put(cell::Obstacles(parsed.switch), Obstacle::PhysicalNetwork);
-        reader.put(cell::LocalnetsOf(parsed.switch), port);
-    } else if read.kind != PortKind::Localport {
-        neighbour::of_port(reader, port, &read);
-    }
-    let mut owned = read.claimed;
-    if *addresses != *owned.addresses {
-        Arc::make_mut(&mut owned).keep_only(addresses);
-    }
-    Some(owned)
-}
-
-/// Returns true if `port` has the first claim in `claims`. Otherwise reports the conflict on
-/// `port`.
-fn holds(
-    reader: &mut Reader<'_>,
-    claims: impl Relation<Member = Claim>,
-    port: Uuid,
-    column: &'static str,
-    what: &dyn Display,
-) -> bool {
-    let Some(claim) = reader.first(claims).filter(|claim| claim.port() != port) else {
-        return true;
-    };
-    let holder = match claim {
-        Claim::RouterPort(holder) => reader
-            .read(cell::ParsedRouterPort(holder))
-            .map(|port| format!("router port {:?}", port.name)),
-        Claim::SwitchPort(holder) => reader
-            .read(cell::ParsedSwitchPort(holder))
-            .map(|port| format!("port {:?}", port.claimed.name)),
-    };
-    let message = format!(
-        "{what} already belongs to {} and is ignored here; change one of the two",
-        holder.unwrap_or_default()
-    );
-    if let Some(row) = reader.read(cell::SwitchPortRow(port)).cloned() {
-        reader.diagnose(diagnostic(&row, column, message));
-    }
-    false
 }
 
 /// Returns a port's addresses if it can use the shared flows for derived ports, which have the same
