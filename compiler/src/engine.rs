@@ -141,7 +141,8 @@ pub(crate) enum Kind {
 pub(crate) enum Upkeep {
     /// Its readers.
     Read,
-    /// Like `Read`, but a read does not create it. For a relation that is empty for most keys.
+    /// Like `Read`, but a read does not create it. For a relation or an input that is empty for
+    /// most keys.
     Sparse,
     /// Nothing else. For a computed cell that demands all its readers, and so ends before them.
     Demanded,
@@ -583,6 +584,9 @@ impl<P: Program> Engine<P> {
 
     /// Sets an input that emits nothing.
     fn set(&mut self, key: P::Key, value: Option<P::Value>) {
+        if value.is_none() && self.index.find(&self.cells, &key).is_none() {
+            return;
+        }
         let id = self.intern(key);
         self.cells.replace(id, value);
         self.wake_readers(id);

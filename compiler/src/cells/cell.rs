@@ -1,7 +1,7 @@
 //! The [`table!`] of all cells: everything that weft computes.
 //!
 //! A *cell* is a cached value, which the [engine](crate::engine) computes again when a cell that it
-//! has read changes. Each row of the table is one kind of cell, in one of six forms:
+//! has read changes. Each row of the table is one kind of cell, in one of seven forms:
 //!
 //! ```text
 //! input     Name(fields) -> value;             set by the controller
@@ -9,6 +9,7 @@
 //! relation  Name(fields) -> member;            a set that other cells put members into
 //! computed  Name(fields) -> value = function;  computed by this function
 //! sparse    like `relation`                    takes no cell for a key that was never filled
+//! rare      like `number`                      takes no cell for a key without a value
 //! demanded  like `computed`                    ends with its last demand, even if it is read
 //! ```
 //!
@@ -79,7 +80,7 @@ use crate::tunnel::direct::model as direct;
 use define::{about, define_cells, implement, kind_of, subject_of, upkeep_of, value_of};
 
 pub use context::{Assignments, HolderChanges};
-pub(crate) use context::{Context, Contribution, Replaced};
+pub(crate) use context::{Context, Contribution, Replaced, first_port_number};
 pub(crate) use member::{
     Claim, Claimed, ConnectedNetwork, Entry, Holder, Joined, Loss, Member, Obstacle,
 };
@@ -214,8 +215,8 @@ macro_rules! table {
 
     /// Key of a datapath.
     number DatapathNumber(datapath: Uuid) -> u32;
-    /// Key of a port of a datapath.
-    number PortNumber(datapath: Uuid, port: Uuid) -> u32;
+    /// Key of a port that another port has displaced from its first choice. 0 if no key is free.
+    rare MovedPortNumber(datapath: Uuid, port: Uuid) -> u32;
     /// Switch ports with a name.
     relation SwitchPortsNamed(name: Arc<str>) -> Uuid;
     /// Router ports with a name.
@@ -233,7 +234,7 @@ macro_rules! table {
     /// Switches and groups that list an ACL.
     relation OwnersOfAcl(acl: Uuid) -> PortSet;
     /// Switches that list a port.
-    relation SwitchesOf(port: Uuid) -> Uuid;
+    sparse SwitchesOf(port: Uuid) -> Uuid;
     /// Routers that list a port.
     relation RoutersOf(port: Uuid) -> Uuid;
     /// Routers that list a static route.

@@ -21,8 +21,8 @@ use weft_schema::internal::SmallSet;
 pub(crate) struct KeyTable {
     limit: u32,
     holders: FxHashMap<u32, Uuid>,
-    /// For each row, the position of its key among its candidates. Other rows hold all earlier
-    /// ones.
+    /// For each row without its first choice, the position of its key among its candidates. Other
+    /// rows hold all earlier ones.
     places: FxHashMap<Uuid, u32>,
     /// For each key, the rows that would prefer it to their current one. When the key is freed, the
     /// lowest of them takes it.
@@ -40,14 +40,15 @@ impl KeyTable {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.holders.is_empty() && self.places.is_empty()
     }
 
     /// Adds or removes a row. Returns each row with a changed key, and the new key. `None` means
     /// that the row was removed, or that no key is free.
     pub(crate) fn change(&mut self, row: Uuid, is_added: bool) -> BTreeMap<Uuid, Option<u32>> {
         let mut changed = BTreeMap::new();
-        match (is_added, self.places.contains_key(&row)) {
+        let has_first_choice = self.holders.get(&self.key_at(row, 0)) == Some(&row);
+        match (is_added, has_first_choice || self.places.contains_key(&row)) {
             (true, false) => self.assign(row, 0, &mut changed),
             (false, true) => self.remove(row, &mut changed),
             _ => {}
@@ -75,15 +76,23 @@ impl KeyTable {
                     place += 1;
                 }
                 holder => {
-                    self.holders.insert(key, row);
-                    self.places.insert(row, place);
+                    self.hold(key, row, place);
                     changed.insert(row, Some(key));
                     let Some(displaced) = holder else { return };
                     self.waiting.entry(key).or_default().insert(displaced);
-                    place = self.places.get(&displaced).map_or(0, |place| place + 1);
+                    place = self.places.get(&displaced).map_or(1, |place| place + 1);
                     row = displaced;
                 }
             }
+        }
+    }
+
+    /// Gives a key to a row. A row that had an entry in `places` has a later place now, or was
+    /// released.
+    fn hold(&mut self, key: u32, row: Uuid, place: u32) {
+        self.holders.insert(key, row);
+        if place > 0 {
+            self.places.insert(row, place);
         }
     }
 
@@ -116,8 +125,7 @@ impl KeyTable {
                     self.waiting.entry(refused).or_default().insert(next);
                 }
             }
-            self.holders.insert(key, next);
-            self.places.insert(next, place.unwrap_or(0));
+            self.hold(key, next, place.unwrap_or(0));
             changed.insert(next, Some(key));
         }
     }
@@ -125,7 +133,7 @@ impl KeyTable {
     /// Forgets a row's position, and removes it from `waiting`. Returns the key that it held, which
     /// the caller has to remove from `holders`.
     fn release(&mut self, row: Uuid) -> Option<u32> {
-        let place = self.places.remove(&row)?;
+        let place = self.places.remove(&row).unwrap_or(0);
         for earlier in 0..place {
             let key = self.key_at(row, earlier);
             if let Some(rows) = self.waiting.get_mut(&key) {

@@ -1,4 +1,4 @@
-//! The reads of relations that do not exist.
+//! The reads of sparse cells that do not exist.
 //!
 //! Each pod asks whether a route names its address, and whether an ACL names its port. Few are
 //! named, and an empty cell for each answer would take a hundred bytes. Such a read is recorded by

@@ -75,26 +75,14 @@ impl<'a, P: Program> Reader<'a, P> {
 
     /// The value of a cell.
     pub(crate) fn value<C: Typed<P>>(&mut self, cell: C) -> Option<&C::Value> {
-        let id = self.look_up(cell.into_key());
+        let id = self.look_up(cell.into_key())?;
         self.engine.cells.value::<C>(id)
     }
 
     /// The members of a relation.
     pub(crate) fn relation(&mut self, key: P::Key) -> &SmallMap<P::Member, Tally> {
-        let Engine {
-            index,
-            cells,
-            absent,
-            reading,
-            ..
-        } = &mut *self.engine;
-        if P::upkeep(&key) == Upkeep::Sparse && index.find(cells, &key).is_none() {
-            reading.push(absent.insert(KeyHash::of(&key), self.id));
-            self.check_level(&key);
-            return SmallMap::NONE;
-        }
         let id = self.look_up(key);
-        self.engine.cells.members(id)
+        id.map_or(SmallMap::NONE, |id| self.engine.cells.members(id))
     }
 
     fn check_level(&self, key: &P::Key) {
@@ -105,9 +93,23 @@ impl<'a, P: Program> Reader<'a, P> {
         );
     }
 
-    fn look_up(&mut self, key: P::Key) -> CellId {
+    /// Records a read. Returns `None` for a sparse cell that does not exist.
+    fn look_up(&mut self, key: P::Key) -> Option<CellId> {
         self.check_level(&key);
-        let id = self.engine.current(key);
+        if P::upkeep(&key) != Upkeep::Sparse {
+            let id = self.engine.current(key);
+            return Some(self.record(id));
+        }
+        let found = self.engine.index.find(&self.engine.cells, &key);
+        if found.is_none() {
+            let absent = self.engine.absent.insert(KeyHash::of(&key), self.id);
+            self.engine.reading.push(absent);
+        }
+        found.map(|id| self.record(id))
+    }
+
+    /// Records the read of a cell, and returns that cell.
+    fn record(&mut self, id: CellId) -> CellId {
         let Engine { cells, reading, .. } = &mut *self.engine;
         let recent = reading.len().saturating_sub(RECENT_READS);
         if reading[recent.max(self.first_read)..].contains(&id) {

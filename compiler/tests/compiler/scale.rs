@@ -1,10 +1,13 @@
 //! Limits for the work of a change, and for the flows of a node, in a small cluster.
 
+use std::collections::BTreeMap;
+
+use weft_compiler::internal::take_assignments;
 use weft_compiler::interpret::interpret;
 use weft_compiler::{Compiler, Options};
 use weft_expr::{Mac, Packet, Symbol};
 
-use crate::network::{Network, node_name};
+use crate::network::{Network, dump, node_name};
 
 const NAMESPACES: usize = 50;
 const NODES: usize = 20;
@@ -280,4 +283,58 @@ fn a_trace_among_thousands_of_units_writes_only_those_on_its_path() {
         );
         assert!(written <= 40 && all > 2_000, "{written} of {all}");
     }
+}
+
+#[test]
+fn ports_that_want_the_same_key_get_different_ones_in_any_order() {
+    let mut network = Network::default();
+    network.node(1);
+    let switch = network.switch("shop");
+    let add = |network: &mut Network, number: u16| {
+        let address = format!("02:00:00:00:{:02x}:{:02x}", number / 256, number % 256);
+        let name = format!("port{number}");
+        network.port(switch, &name, &address, 1, number + 10)
+    };
+    // Among so many, some ports prefer the same key.
+    let ports = Vec::from_iter((0..600).map(|number| add(&mut network, number)));
+    let first_choice = |port: &uuid::Uuid| {
+        let mut alone = Network::default();
+        let switch = alone.switch("shop");
+        alone.switches.get_mut(&switch).expect("made").ports = vec![*port];
+        keys(&alone)[port]
+    };
+    let keys = keys(&network);
+    let moved = ports.iter().position(|it| keys[it] != first_choice(it));
+    let moved = moved.expect("a displaced port");
+    let wanted = first_choice(&ports[moved]);
+    let winner = ports.iter().position(|it| keys[it] == wanted);
+    let numbers = [moved, winner.expect("a holder")].map(|it| u16::try_from(it).expect("few"));
+
+    let mut network = Network::default();
+    network.node(1);
+    network.switch("shop");
+    let loser = add(&mut network, numbers[0]);
+    let (alone, mut compiler) = (network.clone(), network.compile());
+    add(&mut network, numbers[1]);
+    let inport = |key: u32| format!("set_field:{key:#x}->reg14");
+    for (before, after, key) in [(&alone, &network, keys[&loser]), (&network, &alone, wanted)] {
+        for change in after.changes_since(before) {
+            compiler.apply(change);
+        }
+        compiler.compile();
+        let flows = dump(&compiler, &node_name(1));
+        assert_eq!(flows, dump(&after.compile(), &node_name(1)));
+        assert!(flows.contains(&inport(key)), "{}: {flows}", inport(key));
+    }
+}
+
+/// Returns the key that the compiler assigns to each port.
+fn keys(network: &Network) -> BTreeMap<uuid::Uuid, u32> {
+    let mut compiler = Compiler::new(Options::default());
+    take_assignments(&mut compiler);
+    for change in network.changes_since(&Network::default()) {
+        compiler.apply(change);
+    }
+    let ports = take_assignments(&mut compiler).ports.into_iter();
+    BTreeMap::from_iter(ports.map(|((port, _), key)| (port, key.expect("a key"))))
 }

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::{Emission, Holding, Key, Value};
 use crate::cells::cell;
-use crate::cells::key_table::KeyTable;
+use crate::cells::key_table::{KeyTable, first_choice};
 use crate::edge::holder::model::{HolderGroup, Watch, Watches};
 use crate::engine::{CellId, Consequence};
 use crate::input::Options;
@@ -181,7 +181,14 @@ impl Context {
                     let keys = numbers.iter().map(|(port, key)| ((*port, *datapath), *key));
                     assignments.ports.extend(keys);
                 }
-                assign(numbers, |port| cell::PortNumber(*datapath, port))
+                let moved = numbers.into_iter().map(|(row, key)| {
+                    let is_listed = is_added || row != *port;
+                    let is_moved = is_listed && key != Some(first_port_number(row));
+                    let cell = cell::MovedPortNumber(*datapath, row).into();
+                    let key = is_moved.then(|| cell::MovedPortNumber::hold(key.unwrap_or(0)));
+                    Consequence::Set(cell, key)
+                });
+                moved.collect()
             }
             Contribution::Set(set) => assign(number(&mut self.set_numbers, *set), cell::SetNumber),
             Contribution::Group(group) => {
@@ -289,6 +296,11 @@ impl Context {
             self.replaced.push(Replaced { unit, old, new });
         }
     }
+}
+
+/// Returns the key of a listed port, unless it has a [`cell::MovedPortNumber`].
+pub(crate) fn first_port_number(port: Uuid) -> u32 {
+    first_choice(port, u32::from(PortKey::COUNT))
 }
 
 /// Sets the numbers of rows.

@@ -187,10 +187,16 @@ macro_rules! kind_of {
     (number) => {
         Kind::Input
     };
+    (rare) => {
+        Kind::Input
+    };
 }
 
 macro_rules! upkeep_of {
     (sparse) => {
+        Upkeep::Sparse
+    };
+    (rare) => {
         Upkeep::Sparse
     };
     (demanded) => {

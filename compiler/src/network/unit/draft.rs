@@ -574,10 +574,14 @@ pub(crate) fn port_key(
     datapath: uuid::Uuid,
     port: uuid::Uuid,
 ) -> Option<PortKey> {
-    let number = reader.read(cell::PortNumber(datapath, port)).copied();
-    number
-        .and_then(|key| u16::try_from(key).ok())
-        .and_then(PortKey::port)
+    if !reader.contains(cell::SwitchesOf(port), datapath)
+        && !reader.contains(cell::RoutersOf(port), datapath)
+    {
+        return None;
+    }
+    let moved = reader.read(cell::MovedPortNumber(datapath, port)).copied();
+    let number = moved.unwrap_or_else(|| cell::first_port_number(port));
+    PortKey::port(u16::try_from(number).ok()?)
 }
 
 /// Returns the keys of a datapath and of its port. `None` if one of the two has no key.
