@@ -27,14 +27,17 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::{Binding, NodeName, Ofport};
+use weft_schema::internal::Slot;
 use weft_schema::internal::live_migration::requested_nodes;
 
 use crate::maps::SetOrRemove as _;
-use crate::visits::{CountedMap, CountedRows};
+use crate::visits::CountedRows;
 
 use aliases::Aliases;
+use table::{State, Table};
 
 mod aliases;
+mod table;
 
 /// An interface of a node that claims a logical switch port (`external_ids:iface-id`) and has an
 /// OpenFlow port.
@@ -173,10 +176,10 @@ impl fmt::Display for Refusal {
 /// [`Ports::set_terms`].
 #[derive(Debug, Default)]
 pub struct Ports {
-    /// Every name that has terms or claims.
-    table: CountedMap<Arc<str>, Entry>,
+    /// Every name that has terms or claims, or is bound.
+    pub(crate) table: PortTable,
     /// The port that each interface of a node claims.
-    nodes: HashMap<NodeName, CountedRows<Arc<str>>>,
+    nodes: HashMap<NodeName, CountedRows<Slot>>,
     aliases: Aliases,
     targets: HashMap<Arc<str>, Arc<Bound>>,
     /// The changes of `targets` since [`Ports::take_targets`].
@@ -185,12 +188,15 @@ pub struct Ports {
     changed: BTreeSet<Arc<str>>,
 }
 
+/// The names of ports, each with its number and state.
+pub(crate) type PortTable = Table<Entry>;
+
 /// Ports that only one node may have, each with its requested incarnation.
 pub(crate) type Requested = Vec<(Arc<str>, Option<Arc<str>>)>;
 
 /// The state of one name. It stays until [`Ports::settle`] finds it without terms and claims.
 #[derive(Debug, Default)]
-struct Entry {
+pub(crate) struct Entry {
     terms: Option<Terms>,
     /// The claims with this `iface-id`, sorted by node and row. Nearly all ports have one.
     rivals: Box<[Rival]>,
@@ -247,24 +253,20 @@ impl Ports {
         &mut self,
         node: &NodeName,
         row: Uuid,
-        mut claim: Option<Claim>,
+        claim: Option<Claim>,
     ) -> Option<Claim> {
-        if let Some(claim) = &mut claim
-            && let Some(name) = self.table.key(&claim.iface_id)
-        {
-            claim.iface_id = Arc::clone(name);
-        }
+        let slot = claim.as_ref().map(|it| self.table.add(&it.iface_id));
         let ports = self.nodes.entry(node.clone()).or_default();
-        let named = claim.as_ref().map(|it| it.iface_id.clone());
-        let before = ports.set(row, named).and_then(|port| {
-            let before = self.table.get_mut(&port)?.remove(node, &row);
-            self.changed.insert(port);
-            before
+        let before = ports.set(row, slot).and_then(|before| {
+            self.changed.extend(self.table.name(before).cloned());
+            self.table.at_mut(before)?.remove(node, &row)
         });
-        if let Some(claim) = claim {
-            self.changed.insert(claim.iface_id.clone());
-            let entry = self.table.get_or_default(claim.iface_id.clone());
-            entry.insert(node, row, claim);
+        if let Some((slot, claim)) = slot.zip(claim)
+            && let Some(iface_id) = self.table.name(slot).cloned()
+            && let Some(entry) = self.table.at_mut(slot)
+        {
+            self.changed.insert(Arc::clone(&iface_id));
+            entry.insert(node, row, Claim { iface_id, ..claim });
         } else if ports.is_empty() {
             self.nodes.remove(node);
         }
@@ -273,7 +275,7 @@ impl Ports {
 
     /// Returns the claim of an interface.
     pub(crate) fn claim(&self, node: &NodeName, row: &Uuid) -> Option<&Rival> {
-        let entry = self.table.get(self.nodes.get(node)?.get(row)?)?;
+        let entry = self.table.at(*self.nodes.get(node)?.get(row)?)?;
         entry.rivals.get(entry.place_of(node, row).ok()?)
     }
 
@@ -290,7 +292,10 @@ impl Ports {
     /// Adds or changes a logical switch port that interfaces may claim. `None` removes it.
     pub fn set_terms(&mut self, port: &Arc<str>, terms: Option<Terms>) {
         if self.terms(port) != terms.as_ref() {
-            self.table.get_or_default(port.clone()).terms = terms;
+            let slot = self.table.add(port);
+            if let Some(entry) = self.table.at_mut(slot) {
+                entry.terms = terms;
+            }
             self.changed.insert(port.clone());
         }
     }
@@ -324,14 +329,14 @@ impl Ports {
                 self.targets.set_or_remove(port.clone(), target.clone());
                 self.changed_targets.insert(port.clone(), target);
             }
-            if let Some(entry) = self.table.get_mut(&port) {
+            if let Some(slot) = self.table.find(&port)
+                && let Some(entry) = self.table.at_mut(slot)
+            {
                 if entry.holder != holder {
                     entry.holder.clone_from(&holder);
                     bindings.push((port.clone(), holder));
                 }
-                if entry.terms.is_none() && entry.rivals.is_empty() {
-                    self.table.remove(&port);
-                }
+                self.table.remove_if_unused(slot);
             }
             let known = self.refused.remove(&port).unwrap_or_default();
             new_refusals.extend(refusals.difference(&known).cloned());
@@ -496,6 +501,12 @@ fn choose<'a>(good: &[&'a Rival], current: [Option<&Arc<Bound>>; 2]) -> Option<&
         current.any(|it| rival.is_at(it)) && (rival.is_installed || had.is_none())
     });
     holds.or(had).or(good.first()).copied()
+}
+
+impl State for Entry {
+    fn is_unused(&self) -> bool {
+        self.terms.is_none() && self.rivals.is_empty() && self.holder.is_none()
+    }
 }
 
 impl Entry {

@@ -30,23 +30,9 @@ impl<K: Eq + Hash, V> CountedMap<K, V> {
         self.0.get(key)
     }
 
-    /// Returns the stored key that equals this one.
-    pub(crate) fn key(&self, key: &K) -> Option<&K> {
-        visit();
-        Some(self.0.get_key_value(key)?.0)
-    }
-
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         visit();
         self.0.get_mut(key)
-    }
-
-    pub(crate) fn get_or_default(&mut self, key: K) -> &mut V
-    where
-        V: Default,
-    {
-        visit();
-        self.0.entry(key).or_default()
     }
 
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {

@@ -21,6 +21,7 @@ mod packing;
 mod protocol;
 mod row_update;
 pub mod settings;
+mod slab;
 mod small;
 pub mod southbound;
 pub mod staged;
@@ -39,6 +40,7 @@ pub use keyed::{HasKey, KeyedSet};
 pub use packing::packings;
 pub use protocol::Protocol;
 pub use row_update::{RowUpdate, held};
+pub use slab::{Slab, Slot};
 pub use small::{SmallMap, SmallSet};
 pub use virtual_port::{VIRTUAL_PARENTS, virtual_parents};
 

@@ -95,14 +95,18 @@ impl Cluster {
         if mtu != self.mtus.tunnel || direct != self.mtus.direct {
             self.compilations.push(Update::TunnelMtu(Some(mtu)));
             (self.mtus.tunnel, self.mtus.direct) = (mtu, direct);
-            self.stale.answers.extend(self.bound.names().cloned());
+            self.stale
+                .answers
+                .extend(self.bound.names(&self.ports.table).cloned());
         }
     }
 
     /// Returns the MTU that a port gets, in bytes. 0 until it is known.
     pub(crate) fn mtu_of(&self, port: &str) -> u16 {
         let direct = || {
-            let member = self.members.get(&self.bound.get(port)?.bound.node)?;
+            let member = self
+                .members
+                .get(&self.bound.get(&self.ports.table, port)?.bound.node)?;
             let addresses = self.northbound.addressing(port)?.addresses;
             (self.mtus.direct.as_ref()?).of(member.uplinks.as_ref(), &addresses)
         };
@@ -131,7 +135,10 @@ impl Cluster {
             }
         }
         let interfaces = stale.iter().flat_map(|port| {
-            let both = [self.bound.get(port), self.targets.get(port)];
+            let both = [
+                self.bound.get(&self.ports.table, port),
+                self.targets.get(&self.ports.table, port),
+            ];
             both.into_iter().flatten().map(move |it| (port, it))
         });
         for (port, BoundPort { bound, stage }) in interfaces {

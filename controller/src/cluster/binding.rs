@@ -14,13 +14,13 @@ impl Cluster {
     /// flushed unless the port's flows were installed.
     pub(super) fn take_zones_of(&mut self, node: &NodeName) {
         self.zones.forget(node);
-        for (port, BoundPort { bound, stage }) in self.bound.on_node(node) {
+        for (port, BoundPort { bound, stage }) in self.bound.on_node(&self.ports.table, node) {
             if !self.nested.contains(port) {
                 let was_installed = matches!(stage, Stage::Installed(_));
                 self.zones.bind(port, bound, was_installed);
             }
         }
-        for (port, BoundPort { bound, .. }) in self.targets.on_node(node) {
+        for (port, BoundPort { bound, .. }) in self.targets.on_node(&self.ports.table, node) {
             let claim = self.ports.claim(node, &bound.row);
             let was_installed = claim.is_some_and(|claim| claim.is_installed);
             self.zones.bind(port, bound, was_installed);
@@ -36,7 +36,7 @@ impl Cluster {
     /// interface of its parent.
     pub(super) fn settle_ports(&mut self, now: Instant) {
         for port in self.nested.take_freed() {
-            self.bound.remove(&port);
+            self.bound.remove(&mut self.ports.table, &port);
             self.northbound.set_up(&port, false);
         }
         let (bindings, refusals) = self.ports.decide_changed();
@@ -55,7 +55,7 @@ impl Cluster {
         let are_listed = bound <= LISTED_MAX;
         for (port, bound) in bindings {
             self.nested.moved(&port);
-            let before = self.bound.remove(&port);
+            let before = self.bound.remove(&mut self.ports.table, &port);
             if self.ports.requested(&port).is_none() {
                 for holder in before.iter().map(|it| &it.bound).chain(&bound) {
                     self.memory.mark_dirty(&holder.node);
@@ -84,7 +84,8 @@ impl Cluster {
                         self.stale.of_others.insert(port.clone());
                     }
                     let stage = installed.stage_of(&port, &bound);
-                    self.bound.insert(port, BoundPort { bound, stage });
+                    self.bound
+                        .insert(&mut self.ports.table, &port, BoundPort { bound, stage });
                 }
                 None => {
                     let node = before.map(|before| before.bound.node.clone());
@@ -102,7 +103,7 @@ impl Cluster {
         }
         for (port, parent) in self.nested.take_changed() {
             let bound = self.ports.shared_holder(&parent).cloned();
-            let before = self.bound.remove(&port);
+            let before = self.bound.remove(&mut self.ports.table, &port);
             match bound {
                 Some(bound) => {
                     let stage = match before {
@@ -110,7 +111,8 @@ impl Cluster {
                         _ => Stage::Bound,
                     };
                     self.stale.of_others.insert(port.clone());
-                    self.bound.insert(port, BoundPort { bound, stage });
+                    self.bound
+                        .insert(&mut self.ports.table, &port, BoundPort { bound, stage });
                 }
                 None if before.is_some() => self.northbound.set_up(&port, false),
                 None => {}

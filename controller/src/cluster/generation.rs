@@ -117,7 +117,11 @@ impl Cluster {
             .keys()
             .chain(stale_zones.keys())
             .chain(&self.compilations.unserved);
-        for name in &BTreeSet::from_iter(affected.cloned()) {
+        // The nodes of new ports come first, because pods wait for them.
+        let (first, others): (Vec<_>, Vec<_>) = BTreeSet::from_iter(affected.cloned())
+            .into_iter()
+            .partition(|it| stale_zones.contains_key(it));
+        for name in first.iter().chain(&others) {
             let member = self.members.get_mut(name);
             let Some(member) = member.filter(|member| member.spec.charge.is_ours()) else {
                 continue;
@@ -142,8 +146,8 @@ impl Cluster {
             ));
         }
         let mut nodes = BTreeSet::new();
-        for name in self.bound.compiling() {
-            let Some(port) = self.bound.get(&name) else {
+        for name in self.bound.compiling(&self.ports.table) {
+            let Some(port) = self.bound.get(&self.ports.table, &name) else {
                 continue;
             };
             let member = self.members.get(&port.bound.node);
@@ -153,7 +157,7 @@ impl Cluster {
                 _ => Stage::Bound,
             };
             nodes.insert(port.bound.node.clone());
-            self.bound.set_stage(&name, stage);
+            self.bound.set_stage(&self.ports.table, &name, stage);
         }
         for node in nodes {
             self.install_ports(&node, now.epoch_ms);

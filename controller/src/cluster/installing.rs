@@ -16,13 +16,18 @@ impl Cluster {
         let Some(member) = self.members.get(node) else {
             return;
         };
-        for port in self.bound.acknowledged(node, member.acknowledged) {
+        for port in self
+            .bound
+            .acknowledged(&self.ports.table, node, member.acknowledged)
+        {
             if member.refused.contains(&port) {
-                self.bound.set_stage(&port, Stage::Refused);
+                self.bound
+                    .set_stage(&self.ports.table, &port, Stage::Refused);
                 // It may have been up on another node.
                 self.northbound.set_up(&port, false);
             } else {
-                self.bound.set_stage(&port, Stage::Installed(epoch_ms));
+                self.bound
+                    .set_stage(&self.ports.table, &port, Stage::Installed(epoch_ms));
                 self.northbound.set_up(&port, true);
                 self.stale.answers.insert(port);
             }
@@ -32,7 +37,7 @@ impl Cluster {
     /// Updates the ports of nodes that other controllers own, from the rows of their interfaces.
     pub(super) fn install_others(&mut self, epoch_ms: u64) {
         for port in std::mem::take(&mut self.stale.of_others) {
-            let Some(BoundPort { bound, stage }) = self.bound.get(&port) else {
+            let Some(BoundPort { bound, stage }) = self.bound.get(&self.ports.table, &port) else {
                 continue;
             };
             let member = self.members.get(&bound.node);
@@ -46,7 +51,7 @@ impl Cluster {
                     true => Stage::Installed(epoch_ms),
                     false => Stage::Bound,
                 };
-                self.bound.set_stage(&port, stage);
+                self.bound.set_stage(&self.ports.table, &port, stage);
                 self.northbound.set_up(&port, is_installed);
             }
         }
@@ -65,12 +70,13 @@ impl Cluster {
         };
         let before = std::mem::replace(&mut member.refused, refused);
         for name in member.refused.difference(&before) {
-            let port = self.bound.get(name);
+            let port = self.bound.get(&self.ports.table, name);
             let Some(port) = port.filter(|port| port.bound.node == *node) else {
                 continue;
             };
             if let Stage::Installed(_) = port.stage {
-                self.bound.set_stage(name, Stage::Refused);
+                self.bound
+                    .set_stage(&self.ports.table, name, Stage::Refused);
             }
             self.northbound.set_up(name, false);
         }
@@ -83,11 +89,12 @@ impl Cluster {
     /// their flows any more.
     pub(super) fn accept_ports(&mut self, node: &NodeName, accepted: &BTreeSet<Arc<str>>) {
         for name in accepted {
-            let port = self.bound.get(name);
+            let port = self.bound.get(&self.ports.table, name);
             if port.is_some_and(|port| port.bound.node == *node && port.stage == Stage::Refused) {
                 // Any generation is sufficient: once no flow is refused, all of them are
                 // acknowledged.
-                self.bound.set_stage(name, Stage::Compiled(1));
+                self.bound
+                    .set_stage(&self.ports.table, name, Stage::Compiled(1));
             }
         }
     }

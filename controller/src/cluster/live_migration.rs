@@ -37,12 +37,17 @@ impl Cluster {
     pub(super) fn settle_targets(&mut self, now: Instant) -> Installed {
         let mut installed = Installed::default();
         for (port, target) in self.ports.take_targets() {
-            let before = self.targets.remove(&port);
+            let before = self.targets.remove(&mut self.ports.table, &port);
             if let Some(before) = &before {
                 self.forget_answer(&before.bound);
                 self.memory.mark_dirty(&before.bound.node);
             }
-            let known = self.bound.get(&port).cloned().into_iter().chain(before);
+            let known = self
+                .bound
+                .get(&self.ports.table, &port)
+                .cloned()
+                .into_iter()
+                .chain(before);
             let known = known.filter(|it| matches!(it.stage, Stage::Installed(_)));
             installed.0.insert(Arc::clone(&port), known.collect());
             let binding = target.as_deref().map(Bound::binding);
@@ -60,22 +65,27 @@ impl Cluster {
             self.take_zone(&port, &bound);
             self.memory.mark_dirty(&bound.node);
             let stage = installed.stage_of(&port, &bound);
-            self.targets.insert(port, BoundPort { bound, stage });
+            self.targets
+                .insert(&mut self.ports.table, &port, BoundPort { bound, stage });
         }
         installed
     }
 
     /// Lets the targets in the compilation that has ended wait for their nodes.
     pub(super) fn compiled_targets(&mut self, epoch_ms: u64) {
-        for port in self.targets.compiling() {
-            let Some(node) = self.targets.get(&port).map(|it| it.bound.node.clone()) else {
+        for port in self.targets.compiling(&self.ports.table) {
+            let Some(node) = self
+                .targets
+                .get(&self.ports.table, &port)
+                .map(|it| it.bound.node.clone())
+            else {
                 continue;
             };
             let stage = match self.members.get(&node) {
                 Some(member) if member.released => Stage::Compiled(member.wanted),
                 _ => Stage::Bound,
             };
-            self.targets.set_stage(&port, stage);
+            self.targets.set_stage(&self.ports.table, &port, stage);
             self.install_targets(&node, epoch_ms);
         }
     }
@@ -86,9 +96,13 @@ impl Cluster {
         let Some(member) = self.members.get(node) else {
             return;
         };
-        for port in self.targets.acknowledged(node, member.acknowledged) {
+        for port in self
+            .targets
+            .acknowledged(&self.ports.table, node, member.acknowledged)
+        {
             if !member.refused.contains(&port) {
-                self.targets.set_stage(&port, Stage::Installed(epoch_ms));
+                self.targets
+                    .set_stage(&self.ports.table, &port, Stage::Installed(epoch_ms));
                 self.stale.answers.insert(port);
             }
         }
@@ -99,10 +113,23 @@ impl Cluster {
         let migration = |port: &Arc<str>| {
             Some(Migration {
                 port: port.to_string(),
-                source: self.bound.get(port)?.bound.node.to_string(),
-                target: self.targets.get(port)?.bound.node.to_string(),
+                source: self
+                    .bound
+                    .get(&self.ports.table, port)?
+                    .bound
+                    .node
+                    .to_string(),
+                target: self
+                    .targets
+                    .get(&self.ports.table, port)?
+                    .bound
+                    .node
+                    .to_string(),
             })
         };
-        set_migrations(snapshot, self.targets.names().filter_map(migration));
+        set_migrations(
+            snapshot,
+            self.targets.names(&self.ports.table).filter_map(migration),
+        );
     }
 }

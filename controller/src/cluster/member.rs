@@ -212,7 +212,10 @@ impl Cluster {
         member.answers = SmallMap::default();
         effects.push(ClusterEffect::Stop(name.clone()));
         effects.push(ClusterEffect::Start(name.clone(), member.spec.clone()));
-        let its = self.bound.on_node(name).chain(self.targets.on_node(name));
+        let its = self
+            .bound
+            .on_node(&self.ports.table, name)
+            .chain(self.targets.on_node(&self.ports.table, name));
         self.stale.answers.extend(its.map(|(port, _)| port.clone()));
         self.accept_ports(name, &refused);
         self.expect(name, now);
@@ -240,7 +243,10 @@ impl Cluster {
                 self.encryption.has_seen_pods |= all.values().any(|it| it.is_installed);
                 *withheld = Some(all);
                 if !is_ours {
-                    let ports = self.bound.on_node(name).map(|(port, _)| port.clone());
+                    let ports = self
+                        .bound
+                        .on_node(&self.ports.table, name)
+                        .map(|(port, _)| port.clone());
                     self.stale.of_others.extend(ports);
                 }
             }

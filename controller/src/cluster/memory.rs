@@ -100,7 +100,10 @@ impl Cluster {
         let member = self.members.get(node);
         let member = member.filter(|it| it.is_trusted && it.spec.charge == Keeper::Alone)?;
         let (facts, offer) = (member.facts.as_ref()?, member.offer.clone()?);
-        let ports = self.bound.on_node(node).chain(self.targets.on_node(node));
+        let ports = self
+            .bound
+            .on_node(&self.ports.table, node)
+            .chain(self.targets.on_node(&self.ports.table, node));
         let ports = ports.filter_map(|(port, _)| {
             let terms = self.ports.terms(port);
             let terms = terms.filter(|it| it.requested_chassis.is_none() || it.has_target(node))?;

@@ -59,7 +59,11 @@ impl Cluster {
     pub(super) fn settle_up(&mut self) {
         for port in std::mem::take(&mut self.stale.up) {
             let is_up = self.northbound.is_up(&port) == Some(true);
-            match self.bound.get(&port).map(|port| port.stage) {
+            match self
+                .bound
+                .get(&self.ports.table, &port)
+                .map(|port| port.stage)
+            {
                 Some(Stage::Installed(_)) if !is_up => self.northbound.set_up(&port, true),
                 Some(Stage::Refused) if is_up => self.northbound.set_up(&port, false),
                 Some(_) => {}
@@ -80,20 +84,20 @@ impl Cluster {
                 // If the port is reserved for another node now, it is listed there too.
                 let requested = self.ports.requested(&port).map(|node| &**node);
                 let is_current = requested == node.as_ref().map(NodeName::as_str);
-                if is_current && self.bound.get(&port).is_none() {
+                if is_current && self.bound.get(&self.ports.table, &port).is_none() {
                     self.northbound.set_up(&port, false);
                 }
             }
         }
         self.northbound
-            .settle_virtual_ports(|it| self.bound.get(it).is_some());
+            .settle_virtual_ports(|it| self.bound.get(&self.ports.table, it).is_some());
     }
 
     /// Takes virtual ports with the parents that announce them. A node reports only its own ports.
     pub(super) fn set_virtual_parents(&mut self, node: &NodeName, all: Vec<(Uuid, Uuid)>) {
         let is_local = |name: &str| {
             self.bound
-                .get(name)
+                .get(&self.ports.table, name)
                 .is_some_and(|it| it.bound.node == *node)
         };
         for pair in all {

@@ -19,7 +19,10 @@ impl Cluster {
             let input = Update::Uplinks(name.clone(), uplinks);
             self.compilations.push(input);
             // The MTU of the node's ports depends on its direct path.
-            let ports = self.bound.on_node(name).map(|(port, _)| port.clone());
+            let ports = self
+                .bound
+                .on_node(&self.ports.table, name)
+                .map(|(port, _)| port.clone());
             self.stale.answers.extend(ports);
         }
     }

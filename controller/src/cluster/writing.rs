@@ -67,7 +67,7 @@ impl Cluster {
     pub(super) fn set_endpoints(&mut self, node: &NodeName, endpoints: Vec<(Endpoint, bool)>) {
         for (endpoint, is_online) in endpoints {
             // Ignore the result of the previous node if the port has moved.
-            let bound = self.bound.get(endpoint.port.as_str());
+            let bound = self.bound.get(&self.ports.table, endpoint.port.as_str());
             if bound.is_some_and(|port| port.bound.node == *node) {
                 self.northbound.set_endpoint(endpoint, is_online);
             }

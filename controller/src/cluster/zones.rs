@@ -15,7 +15,8 @@ use weft_schema::internal::SmallMap;
 use super::Cluster;
 use crate::ports::Bound;
 
-/// Owner of the connections in a zone: an interface and its logical port.
+/// Owner of the connections in a zone: an interface and its logical port. It outlives the port, so
+/// it has the name and not the slot.
 type Holder = (Uuid, Arc<str>);
 
 /// See the [module](self).

@@ -211,7 +211,7 @@ fn a_deleted_port_has_no_holder_and_no_refusals() {
     assert_eq!(ports.bindings().count(), 0);
     ports.set_claims(&node("n1"), &BTreeMap::new());
     ports.settle();
-    assert!(ports.table.is_empty() && ports.nodes.is_empty());
+    assert!(ports.table.iter().next().is_none() && ports.nodes.is_empty());
 }
 
 #[test]
