@@ -6,6 +6,7 @@
 //! A *binding* gives the node and the OpenFlow port of a logical port's interface. Each applied
 //! update is also described in a sentence for `weft changes`.
 
+mod by_name;
 mod covered;
 mod gateways;
 mod grid;
@@ -64,9 +65,8 @@ pub(crate) struct Directory {
     of_nodes: unknown_names::OfNodes,
     /// The MAC and the address of each forwarding group.
     pub(crate) forwarding: BTreeMap<Uuid, (Mac, IpAddr)>,
-    /// The same rows as `ports`, by name.
-    by_name: KeyedSet<str, Arc<PortRow>>,
-    pub(crate) bindings: FxHashMap<Arc<str>, Binding>,
+    /// The same rows as `ports`, and the bindings.
+    pub(crate) by_name: by_name::ByName,
     /// Tunnel addresses.
     pub(crate) node_addresses: BTreeMap<String, IpAddr>,
     /// Descriptions of the rows of all other tables.
@@ -89,7 +89,7 @@ impl Directory {
             }
             Update::Binding(port, Some(binding)) => {
                 self.of_nodes.apply(input);
-                self.bindings.insert(Arc::clone(port), binding.clone());
+                self.by_name.set_binding(port, Some(binding.clone()));
             }
             _ => drop(self.apply(input)),
         }
@@ -102,7 +102,7 @@ impl Directory {
         match input {
             Update::Nb(change) => self.apply_row(change),
             Update::Binding(port, Some(binding)) => {
-                let before = self.bindings.insert(Arc::clone(port), binding.clone());
+                let before = self.by_name.set_binding(port, Some(binding.clone()));
                 let is_new = before.is_none_or(|before| before.node != binding.node);
                 let title = title_of(self.port(port).filter(|_| is_new)?);
                 Some((
@@ -111,7 +111,7 @@ impl Directory {
                 ))
             }
             Update::Binding(port, None) => {
-                let node = self.bindings.remove(port)?.node;
+                let node = self.by_name.set_binding(port, None)?.node;
                 let title = title_of(self.port(port)?);
                 Some((ChangeKind::Pod, format!("{title} detached from {node}")))
             }
@@ -203,10 +203,11 @@ impl Directory {
         if let Some(old) = &old
             && self.port(&old.name).is_some_and(|named| named.uuid == uuid)
         {
-            self.by_name.remove(old.name.as_str());
+            self.by_name.set_row(&old.name.shared(), None);
         }
         if let Some(new) = new {
-            self.by_name.insert(Arc::clone(new));
+            self.by_name
+                .set_row(&new.name.shared(), Some(Arc::clone(new)));
         }
         latest(old, new)
     }
@@ -269,7 +270,7 @@ impl Directory {
 
     /// The port with exactly this name.
     pub(crate) fn port(&self, name: &str) -> Option<&PortRow> {
-        self.by_name.get(name).map(AsRef::as_ref)
+        self.by_name.row(name)
     }
 
     /// Returns the first port of a tenant's pod, if the pod reaches one of `peers` through it. A
@@ -311,7 +312,7 @@ impl Directory {
 
     /// `None` if no interface has the port.
     pub(crate) fn binding_of(&self, port: &PortRow) -> Option<&Binding> {
-        self.bindings.get(port.name.as_str())
+        self.by_name.binding(port.name.as_str())
     }
 
     /// Namespace and name of every Service, and whether it has an endpoint.
@@ -328,7 +329,7 @@ impl Directory {
     /// Numbers of attached pods by node. A port that no pod and no host has counts as one.
     pub(crate) fn pods_by_node(&self) -> BTreeMap<&str, usize> {
         let mut counts = FxHashMap::default();
-        for (name, binding) in &self.bindings {
+        for (name, binding) in self.by_name.bindings() {
             // Ports of hosts and of secondary interfaces have two underscores, so most rows need no
             // look-up.
             let is_extra = name.matches('_').count() > 1

@@ -165,7 +165,7 @@ impl Observer {
         // A binding is repeated when its details change, which attaches nothing.
         let attached = inputs.iter().filter_map(|input| match input {
             Update::Binding(port, Some(binding)) => {
-                let before = self.directory.bindings.get(port);
+                let before = self.directory.by_name.binding(port);
                 let is_new = before
                     .is_none_or(|it| (&it.node, it.ofport) != (&binding.node, binding.ofport));
                 is_new.then_some((port, &binding.node))

@@ -113,7 +113,7 @@ impl Directory {
             // The node of a floating address needs no holder, if it has the physical network.
             let floats = |row: Uuid| {
                 let nat = self.nats.get(&row).filter(|it| it.external_mac.is_some())?;
-                let own = &self.bindings.get(nat.logical_port.as_deref()?)?.node;
+                let own = &self.by_name.binding(nat.logical_port.as_deref()?)?.node;
                 let address = address_in(&nat.external_ip)?;
                 let leads = |it: &LogicalRouterPort, to| networks_of(it).any(|it| it.contains(&to));
                 let port = &gateways.iter().find(|it| leads(it, address))?.name;

@@ -89,7 +89,10 @@ impl Observer {
     /// Fails unless the port still has its interface. Another pod may get the same OpenFlow port.
     fn check(&self, capture: &Capture) -> Result<(), Failure> {
         let name = capture.port.as_str();
-        let (port, binding) = (self.directory.port(name), self.directory.bindings.get(name));
+        let (port, binding) = (
+            self.directory.port(name),
+            self.directory.by_name.binding(name),
+        );
         if port.is_some_and(|it| it.parent_name.as_ref().is_some_and(|it| !it.is_empty())) {
             return Err(format!("Port {name} is nested, and has no interface of its own.").into());
         }

@@ -41,7 +41,7 @@ impl Observer {
         if nodes.is_empty() {
             return BTreeSet::new();
         }
-        let bindings = self.directory.bindings.iter();
+        let bindings = self.directory.by_name.bindings();
         let names = bindings.filter_map(|(port, binding)| {
             nodes.get(&binding.node)?.get(&binding.ofport.get())?;
             let name = name_of(self.directory.port(port)?);

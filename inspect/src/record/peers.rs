@@ -139,7 +139,7 @@ impl Peers {
                     Some(_) => _ = self.bound_ms.entry(Arc::clone(port)).or_insert(now_ms),
                     None => drop(self.bound_ms.remove(port)),
                 }
-                let old = before.bindings.get(port);
+                let old = before.by_name.binding(port);
                 let left = old.map(|it| (now_ms, Left::Interface(it.node.clone(), it.ofport)));
                 self.lingering.extend(left);
                 if let Some(new) = new {
@@ -188,7 +188,9 @@ impl Peers {
                     let Some(ports) = self.by_ofport.get_mut(&node) else {
                         continue;
                     };
-                    let binding = ports.get(&ofport).and_then(|it| directory.bindings.get(it));
+                    let binding = ports
+                        .get(&ofport)
+                        .and_then(|it| directory.by_name.binding(it));
                     if binding.is_none_or(|it| (&it.node, it.ofport) != (&node, ofport)) {
                         ports.remove(&ofport);
                     }

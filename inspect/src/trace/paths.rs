@@ -395,7 +395,7 @@ impl<'a> Walk<'a> {
 
     /// A pod may be several endpoints, each with another `number`.
     fn probe(&self, port: &str, number: Option<u16>) -> Option<SynProbe> {
-        let ofport = self.directory.bindings.get(port)?.ofport.get();
+        let ofport = self.directory.by_name.binding(port)?.ofport.get();
         let deliveries = self
             .outcome
             .deliveries
