@@ -43,10 +43,10 @@ fn a_further_pod_takes_no_more_memory_and_allocations_than_its_budget() {
     }
     // Bytes and allocations, about 5 % above the counts.
     let budgets = [
-        ("northd", [2_300, 152]),
+        ("northd", [2_240, 152]),
         ("rows", [225, 64]),
-        ("observer", [770, 10]),
-        ("compiler", [5_020, 308]),
+        ("observer", [755, 10]),
+        ("compiler", [4_820, 306]),
         ("ledgers", [225, 1]),
     ];
     // Twice the size, so that hash tables are equally full.
@@ -230,7 +230,7 @@ fn fill(flows: &[Arc<CompiledFlow>]) -> Ledger<CompiledFlow> {
 /// The variable that is set in the process that runs only this test.
 const ALONE: &str = "WEFT_TEST_ALONE";
 /// Most cells of the compiler's engine for a pod.
-const CELLS_MAX: usize = 16;
+const CELLS_MAX: usize = 14;
 /// Most keys that a node hides in all its layers together.
 const HIDDEN_MAX: usize = 30;
 /// Namespaces of the smaller cluster. With 8, the ports of pods and hosts would need a hash table

@@ -151,7 +151,8 @@ impl fmt::Display for NamedPort {
 /// All groups that policies use, and their changes since the last [`Groups::take_rows`].
 #[derive(Debug, Default)]
 pub(super) struct Groups {
-    entries: BTreeMap<GroupKey, Group>,
+    /// In boxes, because ascending keys leave a tree half empty.
+    entries: BTreeMap<GroupKey, Box<Group>>,
     /// The named ports of each pod that has any.
     ports: HashMap<PodId, Arc<[NamedPort]>>,
     lists: Interner<[NamedPort]>,
@@ -220,7 +221,7 @@ impl Groups {
             let group = self.entries.entry(key.clone()).or_insert_with(|| {
                 self.unfilled.insert(key.clone());
                 self.unisolated.extend(key.unisolated.map(|_| key.clone()));
-                Group::default()
+                Box::default()
             });
             if !before.contains_key(key) {
                 group.users = group.users.saturating_add(1);
@@ -342,7 +343,7 @@ pub(super) fn name_of(key: &GroupKey, labels: &Labels) -> String {
 }
 
 fn name(uuid: Uuid) -> String {
-    format!("s_{}", uuid.simple())
+    ["s_", uuid.simple().encode_lower(&mut Uuid::encode_buffer())].concat()
 }
 
 /// Returns the UUID of a group's row. It is derived from the selector's text and not from its ID,
@@ -351,7 +352,7 @@ fn id_of(key: &GroupKey, labels: &Labels) -> Uuid {
     let selector = key.selection(labels);
     let port = key.conditions();
     let port = port.map_or_else(String::new, |port| format!(" {port}"));
-    RowId::<GroupRow>::derived(&format!("{} {selector}{port}", key.router)).uuid()
+    RowId::<GroupRow>::derived(&[&key.router, " ", &selector, &port].concat()).uuid()
 }
 
 /// Returns the ports that represent `pod` in a group. The first is its port on the group's router.

@@ -40,7 +40,8 @@ pub(crate) struct Labels {
     declared: HashMap<Arc<str>, LabelSet>,
     /// Namespaces that have an object, pods, or a selector of their own.
     namespaces: HashMap<Arc<str>, Namespace>,
-    selections: BTreeMap<SelectorId, Selection>,
+    /// In boxes, because ascending keys leave a tree half empty.
+    selections: BTreeMap<SelectorId, Box<Selection>>,
     ids: HashMap<PodSelector, SelectorId>,
     /// Selectors that choose their namespaces by label.
     across: BTreeSet<SelectorId>,
@@ -182,7 +183,7 @@ impl Labels {
         if selector.namespace().is_none() {
             self.across.insert(id);
         }
-        self.selections.insert(id, selection);
+        self.selections.insert(id, Box::new(selection));
         self.ids.insert(selector, id);
         id
     }

@@ -6,11 +6,12 @@
 //! There a pod gets an address in a *block*, a small prefix of this network with its own gateway,
 //! or a *single* address, for which all networks share one gateway.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_schema::internal::SmallMap;
 use weft_schema::internal::settings::PodBlocks;
 
 use super::domain::{BlockAddress, Domain, DomainError, GATEWAY, SINGLE};
@@ -34,8 +35,8 @@ pub(super) struct Space {
     subnets: Option<SubnetPool>,
     /// True if new pods get single addresses, and not those of a block of this network.
     takes_singles: bool,
-    /// All interfaces that have an address. In boxes, because the tree's nodes are half empty.
-    pub(super) held: BTreeMap<InterfaceId, Box<Held>>,
+    /// All interfaces that have an address. In boxes, because a large map is half empty.
+    pub(super) held: SmallMap<InterfaceId, Box<Held>>,
 }
 
 /// The assignment of an interface.
@@ -87,7 +88,7 @@ impl Space {
             id,
             subnets: SubnetPool::new(&spec.subnets),
             spec: Arc::new(spec),
-            held: BTreeMap::new(),
+            held: SmallMap::default(),
         }
     }
 
