@@ -73,6 +73,15 @@ impl Figure {
         ROWS[self as usize].1
     }
 
+    fn target_with_services(self) -> Option<f64> {
+        match self {
+            Figure::Start => Some(60.0),
+            Figure::Memory => Some(80.0),
+            Figure::Flows | Figure::PodMedian | Figure::RowMedian => Some(20.0),
+            _ => None,
+        }
+    }
+
     fn target_with_tenants(self) -> Option<f64> {
         match self {
             Figure::PodMedian | Figure::RowMedian => Some(10.0),
@@ -176,7 +185,8 @@ impl Results {
                 if let Some(comparison) = self.compare(&workload, *figure) {
                     let target = match workload.has_tenants() {
                         true => figure.target_with_tenants(),
-                        false => target.filter(|_| workload.is_plain()),
+                        false if workload.is_plain() => *target,
+                        false => figure.target_with_services(),
                     };
                     text += &line(label, cells(&comparison, target));
                 }
