@@ -14,8 +14,8 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_schema::internal::PortRow;
 
-use super::switch_port::diagnostic;
 use crate::cells::cell::{self, Claim, Claimed, Key, Loss, Reader, Relation};
+use crate::diagnostic::Diagnostic;
 use crate::network::model::SwitchPort;
 
 /// Returns the cell that decides between the members of a relation, if they are claims.
@@ -115,5 +115,5 @@ fn report(reader: &mut Reader<'_>, row: &PortRow, loss: &Loss) {
         "{what} already belongs to {} and is ignored here; change one of the two",
         holder.unwrap_or_default()
     );
-    reader.diagnose(diagnostic(row, column, message));
+    reader.diagnose(Diagnostic::of(row, &row.name, column, message));
 }
