@@ -203,6 +203,8 @@ pub(crate) struct Engine<P: Program> {
     reading: Vec<CellId>,
     /// No queue below this level has a cell.
     lowest: usize,
+    /// The highest level at which an arbiter was ever demanded.
+    level_of_arbiters: usize,
     /// The members that this run has added or removed, by relation, each with its [`Tally::since`]
     /// before the run. `None` if it was no member then.
     touched_members: FxHashMap<CellId, SmallMap<P::Member, Option<u32>>>,
@@ -229,6 +231,7 @@ impl<P: Program> Engine<P> {
             payloads: Payloads::new(),
             queues: vec![Vec::new(); P::LEVELS],
             lowest: 0,
+            level_of_arbiters: 0,
             touched_members: FxHashMap::default(),
             now: 0,
             diagnostics: BTreeMap::new(),
@@ -281,7 +284,7 @@ impl<P: Program> Engine<P> {
     pub(crate) fn run(&mut self) {
         while let Some(queue) = self.queues.get_mut(self.lowest) {
             match queue.pop() {
-                Some(id) => self.refresh(id),
+                Some(id) => self.refresh_from(id, self.lowest),
                 None => self.lowest += 1,
             }
         }
@@ -372,6 +375,17 @@ impl<P: Program> Engine<P> {
     /// Number of computations since this was last called.
     pub(crate) fn take_computed(&mut self) -> usize {
         std::mem::take(&mut self.computed)
+    }
+
+    /// Refreshes a cell of a level. Up to the level of arbiters, also refreshes the rest of the
+    /// queue. Otherwise a cell would be computed again for each conflict that it loses.
+    fn refresh_from(&mut self, first: CellId, level: usize) {
+        self.refresh(first);
+        while level <= self.level_of_arbiters
+            && let Some(next) = self.queues[level].pop()
+        {
+            self.refresh(next);
+        }
     }
 
     fn refresh(&mut self, id: CellId) {
@@ -528,6 +542,7 @@ impl<P: Program> Engine<P> {
                 if had_several != (self.cells.members(id).len() > 1)
                     && let Some(arbiter) = P::arbiter(&self.cells.key(id))
                 {
+                    self.level_of_arbiters = self.level_of_arbiters.max(P::level(&arbiter));
                     self.emit(Emission::Demand(arbiter), !had_several);
                 }
             }

@@ -338,3 +338,41 @@ fn keys(network: &Network) -> BTreeMap<uuid::Uuid, u32> {
     let ports = take_assignments(&mut compiler).ports.into_iter();
     BTreeMap::from_iter(ports.map(|((port, _), key)| (port, key.expect("a key"))))
 }
+
+#[test]
+fn a_port_that_loses_or_gains_many_addresses_is_computed_twice_at_most() {
+    const ADDRESSES: usize = 100;
+    let mut network = Network::default();
+    let switch = network.switch("shop");
+    let addresses = Vec::from_iter((1..=ADDRESSES).map(|it| ipv4((10 << 24) + it)));
+    let holders = Vec::from_iter(addresses.iter().zip(1..).map(|(address, number)| {
+        let entry = format!("{} {address}", mac(number));
+        network.port(switch, &format!("holder{number}"), &entry, 0, 0)
+    }));
+    let options = Options {
+        is_first_come: true,
+        ..Options::default()
+    };
+    let mut compiler = network.compile_with(options).0;
+    let mut with_rival = network.clone();
+    let entry = format!("{} {}", mac(0), addresses.join(" "));
+    with_rival.port(switch, "rival", &entry, 0, 0);
+    let mut apply = |before: &Network, after: &Network| {
+        for change in after.changes_since(before) {
+            compiler.apply(change);
+        }
+        let computed = compiler.compile().statistics.cells_computed;
+        (computed, compiler.diagnostics().count())
+    };
+    let (computed, problems) = apply(&network, &with_rival);
+    assert_eq!(problems, ADDRESSES);
+    // One contest for each address.
+    assert!(computed <= ADDRESSES + 10, "{computed}");
+
+    let mut only_rival = with_rival.clone();
+    holders.iter().for_each(|it| only_rival.remove_port(*it));
+    let (computed, problems) = apply(&with_rival, &only_rival);
+    assert_eq!(problems, 0);
+    // The subnet of each address is looked up.
+    assert!(computed <= ADDRESSES + 10, "{computed}");
+}
