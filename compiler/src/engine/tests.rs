@@ -249,8 +249,8 @@ fn a_cell_is_dropped_with_its_last_reader_and_its_emissions_end() {
     run(&mut engine);
     assert_eq!(engine.value(&Key::Half(1)), None);
     assert!(engine.members(&Key::Odd).is_empty());
-    let keys: Vec<&Key> = engine.entries::<Key>().map(|(key, _)| key).collect();
-    assert_eq!(keys, [&Key::Sum]);
+    let keys = Vec::from_iter(engine.keys().filter(|key| engine.has_value(key)));
+    assert_eq!(keys, [Key::Sum]);
     let dropped = (Key::Half(1), Some(3), None);
     assert!(engine.program().replaced.contains(&dropped));
 }
