@@ -96,5 +96,5 @@ pub mod internal {
     pub use crate::database::fingerprint::derived;
     pub use crate::database::rows::{PackedRow, Packing};
     #[cfg(feature = "io")]
-    pub use crate::server::{pack_rows, restrict, serve_derived};
+    pub use crate::server::{pack_rows, restrict, serve_client, serve_derived};
 }

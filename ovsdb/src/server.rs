@@ -234,6 +234,12 @@ pub fn pack_rows(server: &Server, packing: &Packing) {
     core.databases.iter_mut().for_each(|it| it.pack(packing));
 }
 
+/// Serves one remote client that the caller has accepted and authenticated, until it disconnects.
+pub async fn serve_client(server: Server, stream: Box<dyn Stream>) {
+    let client = Client::new(server, stream, Access::ReadWrite, Some(PROBE_INTERVAL));
+    client.serve(CancellationToken::new()).await;
+}
+
 impl Listening {
     /// Its address. For port 0 this is the port that the operating system chose.
     pub fn address(&self) -> &Passive {

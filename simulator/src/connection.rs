@@ -4,60 +4,42 @@
 //! each read and each part of a list, so that thousands of switches progress together.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bytes::{Buf as _, BytesMut};
 use openflow_rs::HEADER_LENGTH;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
-use tokio::task::{JoinSet, yield_now};
+use tokio::task::yield_now;
 use tokio::time::sleep;
 use tokio_rustls::server::TlsStream;
 
-use crate::node::{Behaviour, Bridge};
+use crate::node::{Behaviour, Served};
 use crate::switch::{Listing, PeerId, Step, short};
 use crate::{Shared, lock};
 
-/// Serves all connections, each on the switch of the address that it has dialled.
-pub(crate) async fn accept(listener: TcpListener, shared: Arc<Shared>) {
-    let mut connections = JoinSet::new();
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            // The process has no file descriptor left until another connection ends.
-            sleep(Duration::from_millis(100)).await;
-            continue;
-        };
-        while connections.try_join_next().is_some() {}
-        let dialled = stream.local_addr().ok();
-        let bridge = dialled.and_then(|it| lock(&shared.bridges).get(&it.ip()).cloned());
-        let Some(bridge) = bridge else { continue };
-        let (life, shared) = (lock(&bridge.life).clone(), shared.clone());
-        connections.spawn(async move {
-            let serve = Connection::serve(stream, bridge, shared);
-            let _closed = life.run_until_cancelled(serve).await;
-        });
-    }
-}
-
-struct Connection {
+pub(crate) struct Connection {
     stream: TlsStream<TcpStream>,
-    bridge: Arc<Bridge>,
+    node: Arc<Served>,
     shared: Arc<Shared>,
     peer: PeerId,
     input: BytesMut,
 }
 
 impl Connection {
-    async fn serve(stream: TcpStream, bridge: Arc<Bridge>, shared: Arc<Shared>) -> Result<()> {
+    pub(crate) async fn serve(
+        stream: TcpStream,
+        node: Arc<Served>,
+        shared: Arc<Shared>,
+    ) -> Result<()> {
         stream.set_nodelay(true)?;
-        let stream = bridge.tls.accept(stream).await?;
-        let (mut behaviour, wake) = (bridge.behaviour.subscribe(), Arc::new(Notify::new()));
-        let peer = lock(&bridge.switch).connect(wake.clone());
+        let stream = node.tls.accept(stream).await?;
+        let (mut behaviour, wake) = (node.behaviour.subscribe(), Arc::new(Notify::new()));
+        let peer = lock(&node.switch).connect(wake.clone());
         let mut connection = Connection {
             stream,
-            bridge,
+            node,
             shared,
             peer,
             input: BytesMut::new(),
@@ -88,7 +70,7 @@ impl Connection {
 
     /// Passes complete messages to the switch, until one of them needs more than a reply.
     fn take_messages(&mut self, behaviour: Behaviour) -> Result<Step> {
-        let (mut pool, mut switch) = (lock(&self.shared.pool), lock(&self.bridge.switch));
+        let (mut pool, mut switch) = (lock(&self.shared.pool), lock(&self.node.switch));
         while self.input.len() >= HEADER_LENGTH {
             let length = usize::from(short(&self.input, 2));
             ensure!(length >= HEADER_LENGTH, "the peer does not speak OpenFlow");
@@ -108,7 +90,7 @@ impl Connection {
     async fn list(&mut self, mut listing: Listing) -> Result<()> {
         loop {
             let (part, has_more) = listing.next_part(&lock(&self.shared.pool));
-            lock(&self.bridge.switch).send_bytes(self.peer, &part);
+            lock(&self.node.switch).send_bytes(self.peer, &part);
             if !has_more {
                 return Ok(());
             }
@@ -118,7 +100,7 @@ impl Connection {
     }
 
     async fn flush(&mut self) -> Result<()> {
-        let output = lock(&self.bridge.switch).take_output(self.peer);
+        let output = lock(&self.node.switch).take_output(self.peer);
         if !output.is_empty() {
             self.stream.write_all(&output).await?;
             self.stream.flush().await?;
@@ -129,7 +111,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        lock(&self.bridge.switch).disconnect(self.peer);
+        lock(&self.node.switch).disconnect(self.peer);
     }
 }
 

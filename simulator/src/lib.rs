@@ -1,8 +1,8 @@
 //! Simulated nodes: thousands in one process, each with the two interfaces of Open vSwitch.
 //!
 //! ```text
-//!  controller ─ TLS ─▶ a listener for each node ─▶ database: weft's OVSDB server, the real schema
-//!             ─ TLS ─▶ one listener for all ─────▶ connection ─▶ switch ─▶ tables ─▶ pool
+//!  controller ─ TLS ─▶ one listener for all ─▶ database: weft's OVSDB server, the real schema
+//!             ─ TLS ─▶ one listener for all ─▶ connection ─▶ switch ─▶ tables ─▶ pool
 //! ```
 //!
 //! A node keeps its flows, groups and meters, and lists them again. It can be slow, hang, die or
@@ -22,16 +22,15 @@
 
 mod connection;
 mod database;
+mod listener;
 mod node;
 mod switch;
 
 use std::collections::{BTreeSet, HashMap};
-use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, Result};
-use tempfile::TempDir;
-use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Runtime};
 use weft_ovsdb::DatabaseSchema;
 use weft_stream::pki::Authority;
@@ -40,7 +39,7 @@ pub use crate::database::Attachment;
 pub use crate::node::{Behaviour, Node};
 pub use crate::switch::Activity;
 
-/// The threads, the listener and the pool of entries that all nodes share.
+/// The threads, the listeners and the pool of entries that all nodes share.
 ///
 /// Dropping it ends all nodes. That blocks, so it must happen outside of async code.
 pub struct Simulator {
@@ -50,73 +49,78 @@ pub struct Simulator {
     /// Runs the connections of databases that have restarted.
     restarted: Runtime,
     shared: Arc<Shared>,
-    openflow_port: u16,
+    ports: Ports,
     schema: DatabaseSchema,
     /// Signs the certificates of nodes.
     authority: Authority,
-    /// Holds the keys and certificates.
-    directory: TempDir,
+    /// The PEM certificate of the CA that nodes trust.
+    controllers_ca: String,
+}
+
+/// The TCP ports of all nodes. With 0, the system chooses one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Ports {
+    /// That of their switches.
+    pub openflow: u16,
+    /// That of their databases.
+    pub database: u16,
 }
 
 #[derive(Default)]
 struct Shared {
     pool: Mutex<switch::Pool>,
     /// The dialled address selects the node. A listener for each would take a file descriptor.
-    bridges: Mutex<HashMap<IpAddr, Arc<node::Bridge>>>,
+    nodes: Mutex<HashMap<IpAddr, Arc<node::Served>>>,
 }
 
 impl Simulator {
-    /// Listens for OpenFlow at `address`. Nodes get certificates from `nodes_ca`, and accept
-    /// controllers with one from the CA that has the PEM certificate `controllers_ca`.
+    /// Listens at `address`. Nodes get certificates from `nodes_ca`, and accept controllers with
+    /// one from the CA that has the PEM certificate `controllers_ca`.
     ///
     /// # Errors
-    /// If the address is in use, or Open vSwitch's schema is not installed.
-    pub fn start(address: SocketAddrV4, nodes_ca: Authority, controllers_ca: &str) -> Result<Self> {
+    /// If a port is in use, or Open vSwitch's schema is not installed.
+    pub fn start(
+        address: Ipv4Addr,
+        ports: Ports,
+        nodes_ca: Authority,
+        controllers_ca: &str,
+    ) -> Result<Self> {
         let schema = std::fs::read_to_string(SCHEMA)
             .with_context(|| format!("cannot read {SCHEMA}; install Open vSwitch"))?;
-        let directory = TempDir::with_prefix("weft-simulator-")?;
-        std::fs::write(directory.path().join(CONTROLLERS_CA), controllers_ca)?;
-        let (switches, shared) = (thread("switches")?, Arc::<Shared>::default());
-        let socket = TcpSocket::new_v4()?;
-        socket.set_reuseaddr(true)?;
-        // Otherwise the kernel of this one machine would buffer whole bundles for all nodes.
-        socket.set_recv_buffer_size(SOCKET_BYTES)?;
-        socket.set_send_buffer_size(SOCKET_BYTES)?;
-        socket
-            .bind(SocketAddr::V4(address))
-            .with_context(|| format!("cannot listen at {address}"))?;
-        let openflow_port = socket.local_addr()?.port();
-        let listener = {
-            let _entered = switches.enter();
-            socket.listen(BACKLOG)?
+        let (switches, databases) = (thread("switches")?, thread("databases")?);
+        let (shared, at) = (Arc::<Shared>::default(), |it| {
+            SocketAddrV4::new(address, it)
+        });
+        let ports = Ports {
+            openflow: listener::for_switches(at(ports.openflow), &switches, &shared)?,
+            database: listener::for_databases(at(ports.database), &databases, &shared)?,
         };
-        switches.spawn(connection::accept(listener, shared.clone()));
         Ok(Simulator {
             _switches: switches,
-            databases: thread("databases")?,
+            databases,
             restarted: thread("restarted")?,
             shared,
-            openflow_port,
+            ports,
             schema: DatabaseSchema::parse(&schema).context(SCHEMA)?,
             authority: nodes_ca,
-            directory,
+            controllers_ca: controllers_ca.to_owned(),
         })
     }
 
-    /// Adds a node with an integration bridge and no flows. Its database listens at `database`,
-    /// and its switch at the same IP address.
+    /// Adds a node with an integration bridge and no flows. It answers at `address`, which has to
+    /// be one at which the simulator listens.
     ///
     /// # Errors
-    /// If `name` is no DNS name, or the address cannot be bound.
-    pub async fn add_node(&self, name: &str, database: SocketAddrV4) -> Result<Node> {
-        let node = Node::start(self, name, database).await;
+    /// If `name` is no DNS name.
+    pub async fn add_node(&self, name: &str, address: Ipv4Addr) -> Result<Node> {
+        let node = Node::start(self, name, address).await;
         node.with_context(|| format!("simulated node {name}"))
     }
 
     /// Returns the port of all switches.
     #[must_use]
     pub fn openflow_port(&self) -> u16 {
-        self.openflow_port
+        self.ports.openflow
     }
 
     /// Describes the kinds of requests that were refused only because they are not simulated.
@@ -140,8 +144,3 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 const SCHEMA: &str = "/usr/share/openvswitch/vswitch.ovsschema";
-/// Name of the file with the CA that nodes trust.
-const CONTROLLERS_CA: &str = "controllers-ca.pem";
-const SOCKET_BYTES: u32 = 128 << 10;
-/// A controller may dial all nodes at once.
-const BACKLOG: u32 = 16_384;

@@ -1,6 +1,5 @@
 //! A simulated node: its certificate, its database, its switch, and how it behaves.
 
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -14,24 +13,21 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use weft_ovsdb::{Access, ListenOptions, Listening, Passive};
-use weft_stream::pki::{Period, Subject};
-use weft_stream::{PeerName, Tls, TlsFiles};
+use weft_ovsdb::Server;
+use weft_stream::PeerName;
+use weft_stream::pki::{Issued, Period, Subject};
 
 use crate::database::{Attachment, NodeDatabase};
 use crate::switch::{Activity, Switch, record};
-use crate::{CONTROLLERS_CA, Simulator, lock};
+use crate::{Simulator, lock};
 
 /// A node of a [`Simulator`]. It runs until the simulator is dropped.
 pub struct Node {
-    bridge: Arc<Bridge>,
+    served: Arc<Served>,
     database: NodeDatabase,
     address: SocketAddrV4,
-    tls: Tls,
     /// The thread of its database's connections after a restart.
     restarted: Handle,
-    /// The database's listener. `None` while the node is dead.
-    listening: Mutex<Option<(Listening, CancellationToken)>>,
 }
 
 /// How a node treats its controllers.
@@ -44,57 +40,63 @@ pub enum Behaviour {
     Slow(Duration),
     /// The switch keeps its connections, and neither reads nor replies. The database works.
     Hung,
-    /// The node closes all connections and accepts none. It loses its flows and keeps its rows.
+    /// The node closes all connections, also new ones. It loses its flows and keeps its rows.
     Dead,
     /// The switch acknowledges bundles, and does not apply them.
     Lying,
 }
 
-/// The part of a node that OpenFlow connections use.
-pub(crate) struct Bridge {
+/// The part of a node that its connections use.
+pub(crate) struct Served {
+    pub(crate) database: Server,
     pub(crate) switch: Mutex<Switch>,
     pub(crate) behaviour: watch::Sender<Behaviour>,
-    /// Cancelled while the node is dead. Each life of the node has its own.
-    pub(crate) life: Mutex<CancellationToken>,
+    pub(crate) life: Mutex<Life>,
     pub(crate) tls: TlsAcceptor,
+}
+
+/// The time from a start of a node to its death.
+#[derive(Clone)]
+pub(crate) struct Life {
+    /// Cancelled once the node is dead.
+    pub(crate) token: CancellationToken,
+    /// The thread of its database's connections.
+    pub(crate) databases: Handle,
+}
+
+impl Life {
+    fn new(databases: &Handle) -> Life {
+        Life {
+            token: CancellationToken::new(),
+            databases: databases.clone(),
+        }
+    }
 }
 
 impl Node {
     pub(crate) async fn start(
         simulator: &Simulator,
         name: &str,
-        address: SocketAddrV4,
+        address: Ipv4Addr,
     ) -> Result<Node> {
         let subject = Subject::Node(PeerName::new(name)?);
         let issued = simulator.authority.issue(&subject, Period::days(365))?;
-        let directory = simulator.directory.path();
-        let files = TlsFiles {
-            private_key: directory.join(format!("{name}.key")),
-            certificate: directory.join(format!("{name}.crt")),
-            ca_certificate: directory.join(CONTROLLERS_CA),
-        };
-        fs::write(&files.private_key, issued.private_key.reveal())?;
-        fs::write(&files.certificate, &issued.certificate)?;
-        let ip = IpAddr::V4(*address.ip());
-        let bridge = Arc::new(Bridge {
-            switch: Mutex::new(Switch::new(address.ip().to_bits().into())),
+        let (ip, runtime) = (IpAddr::V4(address), simulator.databases.handle());
+        let database = NodeDatabase::start(simulator.schema.clone(), name, ip, runtime).await?;
+        let served = Arc::new(Served {
+            database: database.server().clone(),
+            switch: Mutex::new(Switch::new(address.to_bits().into())),
             behaviour: watch::Sender::new(Behaviour::Healthy),
-            life: Mutex::default(),
-            tls: acceptor(&files)?,
+            life: Mutex::new(Life::new(runtime)),
+            tls: acceptor(&issued, &simulator.controllers_ca)?,
         });
-        let runtime = simulator.databases.handle().clone();
-        let mut node = Node {
-            database: NodeDatabase::start(simulator.schema.clone(), name, ip, &runtime).await?,
-            bridge: bridge.clone(),
-            address,
-            tls: Tls::load(files)?,
+        lock(&simulator.shared.nodes).insert(ip, served.clone());
+        Ok(Node {
+            served,
+            database,
+            address: SocketAddrV4::new(address, simulator.ports.database),
             restarted: simulator.restarted.handle().clone(),
-            listening: Mutex::default(),
-        };
-        let port = node.listen(&runtime).await?;
-        node.address.set_port(port);
-        lock(&simulator.shared.bridges).insert(ip, bridge);
-        Ok(node)
+        })
     }
 
     /// Returns the address of the database, with the port that was bound.
@@ -108,7 +110,7 @@ impl Node {
     /// # Errors
     /// If the database refuses the transaction.
     pub async fn set_policy_only(&self) -> Result<()> {
-        lock(&self.bridge.switch).lacks_host = true;
+        lock(&self.served.switch).lacks_host = true;
         self.database.set_policy_only().await
     }
 
@@ -145,7 +147,7 @@ impl Node {
     ) -> Result<()> {
         let ofport = self.database.ofport(interface);
         let ofport = ofport.with_context(|| format!("{interface} has no OpenFlow port"))?;
-        lock(&self.bridge.switch).punt(&record::report(ofport, from, to));
+        lock(&self.served.switch).punt(&record::report(ofport, from, to));
         Ok(())
     }
 
@@ -158,65 +160,33 @@ impl Node {
     /// Returns the size of the switch's tables, and the work that it has done.
     #[must_use]
     pub fn activity(&self) -> Activity {
-        lock(&self.bridge.switch).activity()
+        lock(&self.served.switch).activity()
     }
 
     /// Changes the behaviour. After [`Behaviour::Dead`], any other one restarts the node.
-    ///
-    /// # Errors
-    /// If the database's address cannot be bound again.
-    pub async fn behave(&self, behaviour: Behaviour) -> Result<()> {
-        let before = self.bridge.behaviour.send_replace(behaviour);
+    pub fn behave(&self, behaviour: Behaviour) {
+        let before = self.served.behaviour.send_replace(behaviour);
         if behaviour == Behaviour::Dead {
-            lock(&self.bridge.life).cancel();
-            lock(&self.bridge.switch).crash();
-            let listening = lock(&self.listening).take();
-            if let Some((listening, cancel)) = listening {
-                cancel.cancel();
-                listening.join().await;
-            }
+            lock(&self.served.life).token.cancel();
+            lock(&self.served.switch).crash();
         } else if before == Behaviour::Dead {
-            *lock(&self.bridge.life) = CancellationToken::new();
-            self.listen(&self.restarted).await?;
+            *lock(&self.served.life) = Life::new(&self.restarted);
         }
-        Ok(())
-    }
-
-    /// Opens the database's listener, and returns its port.
-    async fn listen(&self, runtime: &Handle) -> Result<u16> {
-        let passive = Passive::Ssl {
-            port: self.address.port(),
-            address: Some(IpAddr::V4(*self.address.ip())),
-        };
-        let options = ListenOptions {
-            access: Access::ReadWrite,
-            tls: Some(self.tls.clone()),
-        };
-        let (server, cancel) = (self.database.server().clone(), CancellationToken::new());
-        let cancelled = cancel.clone();
-        let listen = async move { server.listen_with(passive, options, cancelled).await };
-        let listening = runtime.spawn(listen).await??;
-        let port = match listening.address() {
-            Passive::Ssl { port, .. } => *port,
-            _ => self.address.port(),
-        };
-        *lock(&self.listening) = Some((listening, cancel));
-        Ok(port)
     }
 }
 
-/// Returns the switch's side of mutual TLS. A `weft_stream::Listener` has only one certificate.
-fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor> {
+/// Returns the node's side of mutual TLS. A `weft_stream::Listener` has only one certificate.
+fn acceptor(own: &Issued, controllers_ca: &str) -> Result<TlsAcceptor> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(&files.ca_certificate)?)?;
+    roots.add(CertificateDer::from_pem_slice(controllers_ca.as_bytes())?)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(verifier.build()?)
         .with_single_cert(
-            vec![CertificateDer::from_pem_file(&files.certificate)?],
-            PrivateKeyDer::from_pem_file(&files.private_key)?,
+            vec![CertificateDer::from_pem_slice(own.certificate.as_bytes())?],
+            PrivateKeyDer::from_pem_slice(own.private_key.reveal().as_bytes())?,
         )?;
     config.send_tls13_tickets = 0;
     Ok(TlsAcceptor::from(Arc::new(config)))
