@@ -61,7 +61,7 @@ pub mod internal {
     pub use crate::listen::admit;
     pub use crate::peer_clock::{PeerClock, wait_for_peer};
     pub use crate::remotes::Remotes;
-    pub use crate::tls::{PeerCertificate, give_way, guests::with_guests};
+    pub use crate::tls::{PeerCertificate, for_second_dials, give_way, guests::with_guests};
 }
 
 /// Locks a mutex, even if a thread has panicked while it held the lock.

@@ -78,6 +78,8 @@ pub struct TlsClient {
     /// Listeners that this client uses, and so keeps open.
     listeners: Arc<Mutex<Vec<Arc<Callers>>>>,
     peer_expiry: Arc<Mutex<Option<i64>>>,
+    /// See [`for_second_dials`].
+    is_second: bool,
 }
 
 struct Inner {
@@ -85,6 +87,8 @@ struct Inner {
     state: Mutex<State>,
     /// Places for the dials that run at the same time.
     dials: Semaphore,
+    /// See [`for_second_dials`].
+    second_dials: Semaphore,
     /// See [`give_way`].
     long_steps: Semaphore,
 }
@@ -131,6 +135,7 @@ impl Tls {
                 files,
                 state,
                 dials: Semaphore::new(DIALS_MAX),
+                second_dials: Semaphore::new(DIALS_MAX),
                 long_steps: Semaphore::new(1),
             }),
             listeners: Arc::default(),
@@ -146,6 +151,7 @@ impl Tls {
             name: None,
             peer_expiry: Arc::default(),
             listeners: Arc::default(),
+            is_second: false,
         }
     }
 
@@ -267,8 +273,12 @@ impl TlsClient {
 
     /// Waits for a place among the dials with this key, in the order of calls.
     pub(crate) async fn place_to_dial(&self) -> Option<SemaphorePermit<'_>> {
+        let places = match self.is_second {
+            true => &self.tls.inner.second_dials,
+            false => &self.tls.inner.dials,
+        };
         // The semaphore is never closed.
-        self.tls.inner.dials.acquire().await.ok()
+        places.acquire().await.ok()
     }
 
     /// Performs the handshake with a peer that this process has dialled.
@@ -289,6 +299,14 @@ impl TlsClient {
             Err(error) => Err(TlsFailure::from_handshake(error, &own_certificate)),
         }
     }
+}
+
+/// Returns a client for a peer that has answered on another connection already. Its dials have
+/// places of their own. Otherwise no peer would have both connections before all have the first.
+#[must_use]
+pub fn for_second_dials(mut client: TlsClient) -> TlsClient {
+    client.is_second = true;
+    client
 }
 
 /// Lets other tasks run before a step that computes for a millisecond or so. Of all connections

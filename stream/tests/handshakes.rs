@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_rustls::LazyConfigAcceptor;
-use weft_stream::internal::give_way;
+use weft_stream::internal::{for_second_dials, give_way};
 use weft_stream::pki::Period;
 use weft_stream::{Listener, Passive, Remote, dial};
 
@@ -55,6 +55,19 @@ async fn silent_connections_lose_their_places_to_a_peer_with_a_certificate() {
 
 #[tokio::test(start_paused = true)]
 async fn dials_take_turns_and_each_has_its_whole_limit() {
+    let turns = turns_of([false; 64]).await;
+    let by_turn = [0, 1, 2, 3].map(|turn| turns.iter().filter(|it| **it == turn).count());
+    assert_eq!(by_turn, [16; 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_dial_waits_only_for_other_second_ones() {
+    let turns = turns_of((0..96).map(|number| number >= 64)).await;
+    assert_eq!(turns[64..], [[0; 16], [1; 16]].concat());
+}
+
+/// Dials a silent peer once for each item, which is true for a second dial. Returns their turns.
+async fn turns_of(are_second: impl IntoIterator<Item = bool>) -> Vec<usize> {
     let world = World::new();
     let controller = load(&world.controller(Period::days(1)));
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("bound");
@@ -63,18 +76,20 @@ async fn dials_take_turns_and_each_has_its_whole_limit() {
         port: silent.local_addr().expect("an address").port(),
     };
     let (start, mut dials) = (Instant::now(), JoinSet::new());
-    for _ in 0..64 {
-        let (remote, client) = (remote.clone(), to(&controller, "n1"));
+    for (number, is_second) in are_second.into_iter().enumerate() {
+        let (remote, mut client) = (remote.clone(), to(&controller, "n1"));
+        if is_second {
+            client = for_second_dials(client);
+        }
         dials.spawn(async move {
             assert!(dial(&remote, Some(&client), PATIENCE).await.is_err());
-            (start.elapsed() - PATIENCE).div_duration_f32(TURN) as usize
+            let waited = start.elapsed() - PATIENCE;
+            (number, waited.div_duration_f32(TURN) as usize)
         });
     }
-    let mut by_turn = [0; 4];
-    for turn in dials.join_all().await {
-        by_turn[turn] += 1;
-    }
-    assert_eq!(by_turn, [16; 4]);
+    let mut turns = dials.join_all().await;
+    turns.sort_unstable();
+    turns.into_iter().map(|(_, turn)| turn).collect()
 }
 
 #[tokio::test]

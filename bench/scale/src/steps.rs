@@ -205,9 +205,17 @@ async fn take_over(cluster: &Cluster<'_>, column: &mut Column) -> Result<()> {
     let leader = lease["spec"]["holderIdentity"].as_str();
     let killed = Instant::now();
     cluster.replicas.kill(leader.context("no replica leads")?)?;
-    let orphan = || cluster.nodes.iter().position(|it| !it.activity().is_served);
-    // In a small cluster, the leader may have no node.
-    while orphan().is_none() && killed.elapsed() < LONG_REST {
+    // The last one by name, so that the pod gains nothing from the order of nodes.
+    let orphan = || {
+        cluster
+            .nodes
+            .iter()
+            .rposition(|it| !it.activity().is_served)
+    };
+    // The nodes notice the death one by one. In a small cluster, the leader may have no node.
+    let mut seen = None;
+    while (seen.is_none() || seen != orphan()) && killed.elapsed() < LONG_REST {
+        seen = orphan();
         sleep(POLL_PERIOD).await;
     }
     let pod = cluster.new_pod(0, APPLICATIONS, orphan().unwrap_or(0));

@@ -118,10 +118,10 @@ impl Cluster {
             .chain(stale_zones.keys())
             .chain(&self.compilations.unserved);
         // The nodes of new ports come first, because pods wait for them.
-        let (first, others): (Vec<_>, Vec<_>) = BTreeSet::from_iter(affected.cloned())
+        let (urgent, others): (Vec<_>, Vec<_>) = BTreeSet::from_iter(affected.cloned())
             .into_iter()
             .partition(|it| stale_zones.contains_key(it));
-        for name in first.iter().chain(&others) {
+        for name in urgent.iter().chain(&others) {
             let member = self.members.get_mut(name);
             let Some(member) = member.filter(|member| member.spec.charge.is_ours()) else {
                 continue;

@@ -116,6 +116,7 @@ impl Cluster {
             self.compilations.push(Update::Node(name.clone(), None));
             effects.push(ClusterEffect::Stop(name));
         }
+        let mut changed = Vec::new();
         for (name, spec) in nodes {
             self.identities.join(&name, spec.addresses());
             match self.members.get_mut(&name) {
@@ -129,8 +130,7 @@ impl Cluster {
                     if is_handed_over {
                         self.hand_over(&name);
                     }
-                    self.restart_sessions(&name, now, effects);
-                    self.assume(&name);
+                    changed.push(name);
                 }
                 None => {
                     tracing::info!(node = %name, ovsdb = %spec.ovsdb, "node joined");
@@ -144,7 +144,7 @@ impl Cluster {
                 }
             }
         }
-        self.update_trust(None, now, effects);
+        self.restart_all(changed, now, effects);
     }
 
     /// Restarts the sessions with all nodes that this controller owns. Their flows stay compiled.
@@ -153,8 +153,20 @@ impl Cluster {
             .members
             .iter()
             .filter(|(_, it)| it.spec.charge.is_ours());
-        let own: Vec<NodeName> = own.map(|(name, _)| name.clone()).collect();
-        for name in own {
+        let own = own.map(|(name, _)| name.clone()).collect();
+        self.restart_all(own, now, effects);
+    }
+
+    /// Restarts the sessions with these nodes. They are dialled in that order, which takes seconds
+    /// for thousands. So the nodes on which a pod waits come first.
+    fn restart_all(
+        &mut self,
+        mut names: Vec<NodeName>,
+        now: Instant,
+        effects: &mut Vec<ClusterEffect>,
+    ) {
+        names.sort_by_cached_key(|it| !self.ports.has_waiting_claim(it));
+        for name in names {
             self.restart_sessions(&name, now, effects);
             self.assume(&name);
         }

@@ -19,6 +19,7 @@ use crate::ports::{Claim, ClaimChanges};
 use crate::visits::VISITS;
 
 mod encryption;
+mod order;
 
 /// A cluster with a controlled clock.
 struct Bench {

@@ -20,7 +20,7 @@ use openflow_rs::connection::{Connection, Remote, TlsClient};
 use weft_compiler::internal::NodeLayers;
 use weft_expr::Severity;
 use weft_stream::Trouble;
-use weft_stream::internal::PeerClock;
+use weft_stream::internal::{PeerClock, for_second_dials};
 use weft_untrusted::Allowance;
 
 use super::{Mailboxes, Report, Reporter, Shared, TaskSettings, sleep_until};
@@ -97,7 +97,8 @@ impl Task {
             session,
             clock,
             spec,
-            tls: settings.tls,
+            // The switch is dialled only after the node's database was read.
+            tls: settings.tls.map(for_second_dials),
             bridge: None,
             probe,
             mailboxes,
