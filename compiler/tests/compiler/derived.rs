@@ -29,6 +29,8 @@ enum Twist {
     TwoMacs,
     /// The port has a second IPv6 address, which differs only in the prefix.
     TwoPrefixes,
+    /// Port security allows the MACs of the switch's other ports too, as a range for VRRP.
+    Vrrp,
 }
 
 /// A change to a packet.
@@ -60,7 +62,7 @@ enum Lie {
     ByMulticast,
 }
 
-const TWISTS: [Twist; 7] = [
+const TWISTS: [Twist; 8] = [
     Twist::Not,
     Twist::OnlyIpv4,
     Twist::OnlyIpv6,
@@ -68,6 +70,7 @@ const TWISTS: [Twist; 7] = [
     Twist::HeldToNetwork,
     Twist::TwoMacs,
     Twist::TwoPrefixes,
+    Twist::Vrrp,
 ];
 
 const LIES: [Lie; 17] = [
@@ -117,6 +120,7 @@ fn twisted(shape: &Shape, twists: &[Twist]) -> Network {
             Twist::OnlyIpv6 => (one(format!("{mac} {six}")), one(format!("{mac} {six}"))),
             Twist::HeldToIpv4 => (all, one(format!("{mac} {four}"))),
             Twist::HeldToNetwork => (all, one(format!("{mac} {four}/29 {six}"))),
+            Twist::Vrrp => (all, one(format!("VRRPv3 {mac} {mac}/40 {four} {six}"))),
             Twist::TwoMacs => {
                 let other = Mac([0x0a, 0x58, 10, *switch, 1, *host]);
                 let mut both = all;

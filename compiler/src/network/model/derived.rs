@@ -46,7 +46,7 @@ impl SwitchPort {
             [] => true,
             [entry] => {
                 let hosts = ips.iter().map(|ip| IpNet::from(*ip));
-                entry.mac == *mac
+                (entry.mac, entry.free_bits, entry.physical) == (*mac, 0, None)
                     && entry.broadcasts.is_empty()
                     && entry.networks.iter().copied().eq(hosts)
             }
