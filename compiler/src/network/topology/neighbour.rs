@@ -21,9 +21,7 @@ use crate::network::node::NodeName;
 use crate::output::compilation::unit::Unit;
 use crate::routing::route::model::NextHop;
 
-/// Records that a port suggests unlisted hosts on its switch. That is the case if it is virtual, or
-/// has `unknown`, a MAC without IP addresses, or port security that allows more than its own
-/// addresses.
+/// Records that a port suggests unlisted hosts on its switch.
 pub(super) fn of_port(reader: &mut Reader<'_>, switch: Uuid, port: Uuid) {
     reader.put(cell::Obstacles(switch), Obstacle::UnknownAddresses);
     record(reader, switch, port);
