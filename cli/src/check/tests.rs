@@ -627,8 +627,13 @@ fn a_wrong_argument_of_set_is_refused() {
         "hostPaths.x=/x",
         "hostPaths.openvswitchRun=run",
         "openvswitch.install=no",
+        "controller.replica=3",
+        "images.controller=x",
     ] {
         assert!(values::parse(word).is_err(), "{word}");
+    }
+    for word in ["controller.tolerations[0].key=x", "images.setup=x"] {
+        assert!(values::parse(word).is_ok(), "{word}");
     }
 }
 

@@ -40,12 +40,20 @@ pub(super) fn parse(word: &str) -> Result<(String, String), String> {
         ("profile" | "mode", "") | ("openvswitch", "install") => Ok(()),
         ("hostPaths", _) if !value.starts_with('/') => Err("write an absolute path".to_owned()),
         ("hostPaths", key) if HOST_PATHS.iter().any(|known| known.0 == key) => Ok(()),
-        ("config" | "controller" | "images", key) if !key.is_empty() => Ok(()),
+        ("config", key) if !key.is_empty() => Ok(()),
+        ("images", "weft" | "openvswitch" | "setup") => Ok(()),
+        ("controller", key) if is_of_controller(key) => Ok(()),
         _ => Err("no such value; docs/reference/values.md lists them".to_owned()),
     }?;
     // Helm writes a list as {a,b}.
     let list = value.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
     Ok((name.to_owned(), list.unwrap_or(value).to_owned()))
+}
+
+/// Returns whether the chart has this path below `controller`, such as `tolerations[0].key`.
+fn is_of_controller(path: &str) -> bool {
+    let field = path.split(['.', '[']).next();
+    path == "replicas" || matches!(field, Some("resources" | "tolerations" | "affinity"))
 }
 
 impl Values {
