@@ -1,9 +1,9 @@
-//! Whether the controller's limit of memory suffices for the cluster, and whether its request keeps
-//! it off nodes that are too small.
+//! Whether the controller's limit of memory suffices for the cluster, and whether its request makes
+//! the scheduler leave room for it.
 //!
-//! The estimate leaves room above the measurements in `docs/performance`, where each pod brings its
-//! share of Services and policies. It is for a replica that owns all nodes, as one does after the
-//! others have died.
+//! The estimate is two fifths above the measurements in `docs/performance`, where each pod brings
+//! its share of Services and policies. It is for a replica that owns all nodes, as one does after
+//! the others have died.
 
 use serde_json::Value;
 use weft_inspect::internal::{Report, count};
@@ -38,8 +38,8 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
             (_, Some(nodes)) => {
                 format!("{need}, and its request of {quantity} lets it run on {nodes}, with less.")
             }
-            // A request only guides the scheduler, and every node has room.
-            (_, None) => continue,
+            (Some(bytes), None) if needed <= bytes + UNRESERVED_BYTES => continue,
+            (_, None) => format!("{need}, and the scheduler reserves its request of {quantity}."),
         };
         report.warning(&finding, &[&bound.remedy(cluster, needed)]);
     }
@@ -127,8 +127,10 @@ pub(super) const DEFAULT_LIMIT: &str = "5Gi";
 pub(super) const DEFAULT_REQUEST: &str = "64Mi";
 /// Bytes of a controller without pods and nodes.
 const OWN_BYTES: f64 = 64.0 * MIB;
-const POD_BYTES: f64 = 21.0 * 1024.0;
-const NODE_BYTES: f64 = 110.0 * 1024.0;
+const POD_BYTES: f64 = 14.0 * 1024.0;
+const NODE_BYTES: f64 = 85.0 * 1024.0;
+/// Bytes by which the need may exceed the request on a node that is large enough.
+const UNRESERVED_BYTES: f64 = 512.0 * MIB;
 const MIB: f64 = 1024.0 * 1024.0;
 /// Factor for the advised limit, so that the cluster can grow.
 const RESERVE: f64 = 1.25;

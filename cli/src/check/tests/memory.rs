@@ -10,13 +10,13 @@ use super::{Change, answer};
 fn install(cluster: &mut Cluster, limits: serde_json::Value) {
     let pod = json!({"spec": {"containers": [{"resources": {"limits": limits}}]}});
     cluster.controller = json!({"spec": {"template": pod}});
-    cluster.pod_count = 50_000;
+    cluster.pod_count = 80_000;
 }
 
 #[test]
 fn a_cluster_that_needs_more_than_the_limit_gets_a_larger_one() {
     let (largest, larger): (Change, Change) =
-        (|it| it.pod_count = 150_000, |it| it.pod_count = 300_000);
+        (|it| it.pod_count = 150_000, |it| it.pod_count = 400_000);
     let table: [(Change, &str, &str); 10] = [
         (largest, "", ""),
         (larger, "", "--set controller.resources.limits.memory="),
@@ -49,26 +49,34 @@ fn a_cluster_that_needs_more_than_the_limit_gets_a_larger_one() {
 }
 
 #[test]
-fn a_request_is_reported_only_if_it_lets_the_controller_run_on_too_small_a_node() {
-    fn with(cluster: &mut Cluster, allocatable: &str) {
-        cluster.pod_count = 150_000;
+fn a_request_is_reported_if_a_node_is_too_small_or_the_need_is_far_higher() {
+    fn with(cluster: &mut Cluster, pods: usize, allocatable: &str) {
+        cluster.pod_count = pods;
         cluster.nodes[1]["status"]["allocatable"] = json!({"memory": allocatable});
     }
-    let (small, large): (Change, Change) = (|it| with(it, "2000000Ki"), |it| with(it, "8Gi"));
     let value = "controller.resources.requests.memory";
-    for (change, request, is_reported) in
-        [(small, "", true), (small, "4Gi", false), (large, "", false)]
-    {
+    let table: [(Change, &str, &str); 5] = [
+        (
+            |it| with(it, 150_000, "2000000Ki"),
+            "",
+            "64Mi lets it run on",
+        ),
+        (|it| with(it, 150_000, "2000000Ki"), "4Gi", ""),
+        (|it| with(it, 150_000, "8Gi"), "", "its request of 64Mi."),
+        (|it| with(it, 150_000, "8Gi"), "2Gi", ""),
+        (|it| with(it, 30_000, "8Gi"), "", ""),
+    ];
+    for (change, request, expected) in table {
         let text = answer(change, &format!("{value}={request}")).text(Layout::default());
-        let parts = [
-            "of 64Mi lets it run on".to_owned(),
-            format!("add --set {value}=3141Mi"),
-        ];
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        let is_reported = text.contains("its request of");
+        let has_remedy = text.contains(&format!("add --set {value}=2115Mi"));
         assert_eq!(
-            parts.map(|it| text.contains(&it)),
-            [is_reported; 2],
+            [is_reported, has_remedy],
+            [!expected.is_empty(); 2],
             "{text}"
         );
+        assert!(text.contains(expected), "{text}");
     }
 }
 
