@@ -20,9 +20,9 @@ fn main() -> ExitCode {
 
 /// Options of the allocator, each with the variable that overrides it.
 const OPTIONS: [(&str, sys::mi_option_t, c_long); 2] = [
-    // Milliseconds for which freed memory stays resident. With any delay, the garbage of a start
-    // stays until the same thread frees a page again.
-    ("MIMALLOC_PURGE_DELAY", sys::mi_option_purge_delay, 0),
+    // Milliseconds for which freed memory stays resident. With the default of a second, the garbage
+    // of all phases of a start adds up. With 0, a start has twice as many page faults.
+    ("MIMALLOC_PURGE_DELAY", sys::mi_option_purge_delay, 10),
     // Never: so the compiler's thread can fill the gaps that northd's first transaction leaves.
     (
         "MIMALLOC_PAGE_RECLAIM_ON_FREE",
