@@ -26,8 +26,8 @@ mod listener;
 mod node;
 mod switch;
 
-use std::collections::{BTreeSet, HashMap};
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+use std::collections::{BTreeSet, HashMap, hash_map::Entry};
+use std::net::{IpAddr, SocketAddrV4};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, Result};
@@ -49,21 +49,14 @@ pub struct Simulator {
     /// Runs the connections of databases that have restarted.
     restarted: Runtime,
     shared: Arc<Shared>,
-    ports: Ports,
+    openflow: SocketAddrV4,
+    /// The ports at which databases listen, by the requested ones. Only 0 differs from its port.
+    database_ports: Mutex<HashMap<u16, u16>>,
     schema: DatabaseSchema,
     /// Signs the certificates of nodes.
     authority: Authority,
     /// The PEM certificate of the CA that nodes trust.
     controllers_ca: String,
-}
-
-/// The TCP ports of all nodes. With 0, the system chooses one.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Ports {
-    /// That of their switches.
-    pub openflow: u16,
-    /// That of their databases.
-    pub database: u16,
 }
 
 #[derive(Default)]
@@ -74,53 +67,56 @@ struct Shared {
 }
 
 impl Simulator {
-    /// Listens at `address`. Nodes get certificates from `nodes_ca`, and accept controllers with
-    /// one from the CA that has the PEM certificate `controllers_ca`.
+    /// Listens for OpenFlow at `address`. Nodes get certificates from `nodes_ca`, and accept
+    /// controllers with one from the CA that has the PEM certificate `controllers_ca`.
     ///
     /// # Errors
-    /// If a port is in use, or Open vSwitch's schema is not installed.
-    pub fn start(
-        address: Ipv4Addr,
-        ports: Ports,
-        nodes_ca: Authority,
-        controllers_ca: &str,
-    ) -> Result<Self> {
+    /// If the address is in use, or Open vSwitch's schema is not installed.
+    pub fn start(address: SocketAddrV4, nodes_ca: Authority, controllers_ca: &str) -> Result<Self> {
         let schema = std::fs::read_to_string(SCHEMA)
             .with_context(|| format!("cannot read {SCHEMA}; install Open vSwitch"))?;
-        let (switches, databases) = (thread("switches")?, thread("databases")?);
-        let (shared, at) = (Arc::<Shared>::default(), |it| {
-            SocketAddrV4::new(address, it)
-        });
-        let ports = Ports {
-            openflow: listener::for_switches(at(ports.openflow), &switches, &shared)?,
-            database: listener::for_databases(at(ports.database), &databases, &shared)?,
-        };
+        let (switches, shared) = (thread("switches")?, Arc::<Shared>::default());
+        let port = listener::for_switches(address, &switches, &shared)?;
         Ok(Simulator {
             _switches: switches,
-            databases,
+            databases: thread("databases")?,
             restarted: thread("restarted")?,
             shared,
-            ports,
+            openflow: SocketAddrV4::new(*address.ip(), port),
+            database_ports: Mutex::default(),
             schema: DatabaseSchema::parse(&schema).context(SCHEMA)?,
             authority: nodes_ca,
             controllers_ca: controllers_ca.to_owned(),
         })
     }
 
-    /// Adds a node with an integration bridge and no flows. It answers at `address`, which has to
-    /// be one at which the simulator listens.
+    /// Adds a node with an integration bridge and no flows. Its database listens at `database`,
+    /// and its switch at the same IP address.
     ///
     /// # Errors
-    /// If `name` is no DNS name.
-    pub async fn add_node(&self, name: &str, address: Ipv4Addr) -> Result<Node> {
-        let node = Node::start(self, name, address).await;
+    /// If `name` is no DNS name, or the address cannot be bound.
+    pub async fn add_node(&self, name: &str, database: SocketAddrV4) -> Result<Node> {
+        let database = SocketAddrV4::new(*database.ip(), self.listen(database.port())?);
+        let node = Node::start(self, name, database).await;
         node.with_context(|| format!("simulated node {name}"))
+    }
+
+    /// Opens the listener for all databases with a port, unless it is open. Returns its port.
+    fn listen(&self, port: u16) -> Result<u16> {
+        match lock(&self.database_ports).entry(port) {
+            Entry::Occupied(bound) => Ok(*bound.get()),
+            Entry::Vacant(place) => {
+                let address = SocketAddrV4::new(*self.openflow.ip(), port);
+                let bound = listener::for_databases(address, &self.databases, &self.shared)?;
+                Ok(*place.insert(bound))
+            }
+        }
     }
 
     /// Returns the port of all switches.
     #[must_use]
     pub fn openflow_port(&self) -> u16 {
-        self.ports.openflow
+        self.openflow.port()
     }
 
     /// Describes the kinds of requests that were refused only because they are not simulated.

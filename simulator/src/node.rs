@@ -77,15 +77,15 @@ impl Node {
     pub(crate) async fn start(
         simulator: &Simulator,
         name: &str,
-        address: Ipv4Addr,
+        address: SocketAddrV4,
     ) -> Result<Node> {
         let subject = Subject::Node(PeerName::new(name)?);
         let issued = simulator.authority.issue(&subject, Period::days(365))?;
-        let (ip, runtime) = (IpAddr::V4(address), simulator.databases.handle());
+        let (ip, runtime) = (IpAddr::V4(*address.ip()), simulator.databases.handle());
         let database = NodeDatabase::start(simulator.schema.clone(), name, ip, runtime).await?;
         let served = Arc::new(Served {
             database: database.server().clone(),
-            switch: Mutex::new(Switch::new(address.to_bits().into())),
+            switch: Mutex::new(Switch::new(address.ip().to_bits().into())),
             behaviour: watch::Sender::new(Behaviour::Healthy),
             life: Mutex::new(Life::new(runtime)),
             tls: acceptor(&issued, &simulator.controllers_ca)?,
@@ -94,7 +94,7 @@ impl Node {
         Ok(Node {
             served,
             database,
-            address: SocketAddrV4::new(address, simulator.ports.database),
+            address,
             restarted: simulator.restarted.handle().clone(),
         })
     }
@@ -164,7 +164,10 @@ impl Node {
     }
 
     /// Changes the behaviour. After [`Behaviour::Dead`], any other one restarts the node.
-    pub fn behave(&self, behaviour: Behaviour) {
+    ///
+    /// # Errors
+    /// None.
+    pub async fn behave(&self, behaviour: Behaviour) -> Result<()> {
         let before = self.served.behaviour.send_replace(behaviour);
         if behaviour == Behaviour::Dead {
             lock(&self.served.life).token.cancel();
@@ -172,6 +175,7 @@ impl Node {
         } else if before == Behaviour::Dead {
             *lock(&self.served.life) = Life::new(&self.restarted);
         }
+        Ok(())
     }
 }
 

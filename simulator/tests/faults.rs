@@ -13,10 +13,10 @@ use crate::harness::{add, bundle, with_simulated};
 fn a_lying_switch_acknowledges_a_bundle_that_it_does_not_apply() {
     with_simulated(async |simulated| {
         let (mut client, messages) = (simulated.connect().await, bundle([add("actions=drop")]));
-        simulated.node.behave(Behaviour::Lying);
+        simulated.node.behave(Behaviour::Lying).await.unwrap();
         let lie = client.exchange(&messages).await;
         assert_eq!(client.tables().await.len(), 0);
-        simulated.node.behave(Behaviour::Healthy);
+        simulated.node.behave(Behaviour::Healthy).await.unwrap();
         assert_eq!(client.exchange(&messages).await, lie);
         assert_eq!(client.tables().await.len(), 1);
     });
@@ -31,11 +31,11 @@ fn a_dead_node_refuses_connections_and_returns_without_flows() {
         let (database, tls) = (database.parse().unwrap(), simulated.tls.to_anyone());
         let has_database = async || dial(&database, Some(&tls), FOREVER).await.is_ok();
 
-        simulated.node.behave(Behaviour::Dead);
+        simulated.node.behave(Behaviour::Dead).await.unwrap();
         assert!(!matches!(client.0.receive().await, Ok(Some(_))));
         assert!(simulated.try_connect().await.is_none() && !has_database().await);
 
-        simulated.node.behave(Behaviour::Healthy);
+        simulated.node.behave(Behaviour::Healthy).await.unwrap();
         assert!(has_database().await);
         assert_eq!(simulated.connect().await.tables().await.len(), 0);
     });
@@ -45,10 +45,10 @@ fn a_dead_node_refuses_connections_and_returns_without_flows() {
 fn a_hung_switch_replies_only_after_it_recovers() {
     with_simulated(async |simulated| {
         let mut client = simulated.connect().await;
-        simulated.node.behave(Behaviour::Hung);
+        simulated.node.behave(Behaviour::Hung).await.unwrap();
         client.0.send(1, &Message::BarrierRequest).await.unwrap();
         assert!(timeout(A_WHILE, client.0.receive()).await.is_err());
-        simulated.node.behave(Behaviour::Healthy);
+        simulated.node.behave(Behaviour::Healthy).await.unwrap();
         let reply = client.0.receive().await.unwrap().unwrap();
         assert_eq!(reply.message, Ok(Message::BarrierReply));
     });
@@ -58,7 +58,7 @@ fn a_hung_switch_replies_only_after_it_recovers() {
 fn a_slow_switch_delays_only_bundles() {
     with_simulated(async |simulated| {
         let (mut client, slow) = (simulated.connect().await, Behaviour::Slow(FOREVER));
-        simulated.node.behave(slow);
+        simulated.node.behave(slow).await.unwrap();
         assert_eq!(client.tables().await.len(), 0);
         let messages = bundle([add("actions=drop")]);
         assert!(timeout(A_WHILE, client.exchange(&messages)).await.is_err());

@@ -1,7 +1,7 @@
 //! A simulated node and a real one, and an OpenFlow client for both.
 
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
 use openflow_rs::connection::{Connection, Remote};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use weft_e2e::stand_in;
-use weft_simulator::{Node, Ports, Simulator};
+use weft_simulator::{Node, Simulator};
 use weft_stream::pki::{Authority, Period, Subject};
 use weft_stream::{PeerName, Tls, TlsFiles};
 
@@ -42,11 +42,13 @@ pub(crate) fn with_simulated(test: impl AsyncFnOnce(&Simulated)) {
         certificate: write("certificate", &issued.certificate),
         ca_certificate: write("ca", nodes.certificate()),
     });
-    let (local, ports) = (Ipv4Addr::LOCALHOST, Ports::default());
-    let simulator = Simulator::start(local, ports, nodes, controllers.certificate()).unwrap();
+    let any_port = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0);
+    let simulator = Simulator::start(any_port, nodes, controllers.certificate()).unwrap();
     let runtime = Runtime::new().unwrap();
     let simulated = Simulated {
-        node: runtime.block_on(simulator.add_node("n1", local)).unwrap(),
+        node: runtime
+            .block_on(simulator.add_node("n1", any_port))
+            .unwrap(),
         tls: tls.unwrap(),
         simulator,
         _directory: directory,

@@ -54,7 +54,7 @@ pub(crate) async fn while_nodes_connect(churn: &Churn<'_>, column: &mut Column) 
     let cluster = churn.cluster;
     cluster.progress.begin("churn while nodes connect");
     let restarted = &cluster.nodes[..(cluster.workload.nodes / 10).clamp(1, 100)];
-    restart(restarted);
+    restart(restarted).await?;
     let are_served = async {
         while !restarted.iter().all(|node| node.activity().is_served) {
             sleep(POLL_PERIOD).await;
@@ -73,12 +73,12 @@ pub(crate) async fn among_faulty_nodes(churn: &Churn<'_>, column: &mut Column) -
     let count = FAULTS.len() * (cluster.workload.nodes / 100).max(1);
     let faulty = &cluster.nodes[..count.min(cluster.nodes.len() - 1)];
     for (node, fault) in faulty.iter().zip(FAULTS.iter().cycle()) {
-        node.behave(*fault);
+        node.behave(*fault).await?;
     }
     let mut times = churn.run(faulty.len(), sleep(churn.duration)).await?;
     let figure = (Figure::FaultsTail, quantile(&mut times, 0.99));
     column.record([figure], cluster.progress);
-    restart(faulty);
+    restart(faulty).await?;
     cluster.settle(LONG_REST).await.map(drop)
 }
 
@@ -122,11 +122,12 @@ impl Churn<'_> {
 }
 
 /// Makes nodes lose their connections and their flows, and return at once.
-fn restart(nodes: &[Node]) {
+async fn restart(nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        node.behave(Behaviour::Dead);
-        node.behave(Behaviour::Healthy);
+        node.behave(Behaviour::Dead).await?;
+        node.behave(Behaviour::Healthy).await?;
     }
+    Ok(())
 }
 
 const LIFETIME: Duration = Duration::from_secs(2);

@@ -3,11 +3,13 @@
 //! No wait has a deadline of its own. The guard ends the whole cluster at its time limit.
 
 use std::cell::Cell;
+use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use tokio::time::sleep;
 use weft_simulator::{Activity, Attachment, Node, Simulator};
+use weft_stream::OVSDB_PORT;
 
 use crate::api::Api;
 use crate::guard::Progress;
@@ -57,7 +59,8 @@ impl<'a> Cluster<'a> {
     pub(crate) async fn boot_node(&mut self, mut interfaces: Vec<Attachment>) -> Result<()> {
         let number = self.nodes.len();
         let name = node_name(number);
-        let node = self.simulator.add_node(&name, node_address(number)).await?;
+        let address = SocketAddrV4::new(node_address(number), OVSDB_PORT);
+        let node = self.simulator.add_node(&name, address).await?;
         if self.workload.is_policy_only {
             node.set_policy_only().await?;
         } else {

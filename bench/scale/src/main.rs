@@ -33,7 +33,7 @@ mod table;
 mod workload;
 
 use std::io::{Write as _, stdout};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, Result, ensure};
@@ -41,9 +41,9 @@ use clap::Parser as _;
 use tempfile::TempDir;
 use tokio::runtime::Builder;
 use weft_fabric::sandbox;
-use weft_simulator::{Ports, Simulator};
+use weft_simulator::Simulator;
+use weft_stream::OPENFLOW_PORT;
 use weft_stream::pki::{Authority, Period};
-use weft_stream::{OPENFLOW_PORT, OVSDB_PORT};
 
 use crate::api::{Api, Server};
 use crate::arguments::Arguments;
@@ -130,16 +130,8 @@ fn measure(
     std::fs::create_dir_all(&logs).with_context(|| logs.display().to_string())?;
     let (_, controllers_ca) = Authority::create("controllers", Period::days(3650))?;
     let (authority, nodes_ca) = Authority::create("nodes", Period::days(3650))?;
-    let ports = Ports {
-        openflow: OPENFLOW_PORT,
-        database: OVSDB_PORT,
-    };
-    let simulator = Simulator::start(
-        Ipv4Addr::UNSPECIFIED,
-        ports,
-        authority,
-        &controllers_ca.certificate,
-    )?;
+    let openflow = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, OPENFLOW_PORT);
+    let simulator = Simulator::start(openflow, authority, &controllers_ca.certificate)?;
     let server = Server::start(workload.server, directory.path(), &logs)?;
     let replicas = Replicas::new(
         &arguments.weft,

@@ -96,8 +96,8 @@ async fn store_reports(cluster: &Cluster<'_>, pods: &[Pod]) -> Result<u64> {
     let peak = cluster.replicas.memory()?.peak;
     cluster.stop_replicas().await?;
     for node in &cluster.nodes {
-        node.behave(Behaviour::Dead);
-        node.behave(Behaviour::Healthy);
+        node.behave(Behaviour::Dead).await?;
+        node.behave(Behaviour::Healthy).await?;
     }
     Ok(peak)
 }
