@@ -396,6 +396,7 @@ cases! {
     robustness::a_cluster_without_tunnels_keeps_every_promise_under_faults.more_seconds(780),
     robustness::a_cluster_beside_another_network_keeps_every_promise_under_faults.more_seconds(780),
     robustness::new_seeds_keep_every_promise_under_faults.kernel_only(IPSEC).heavy("robustness").more_seconds(robustness::seconds() + 900),
+    robustness::an_hour_of_changes_and_faults_leaves_nothing_behind.kernel_only(IPSEC).heavy("soak").more_seconds(robustness::soak::seconds() + 1200),
     robustness::every_pair_of_features_meets_within_a_few_seeds,
     robustness::the_fixed_seeds_have_every_feature_and_every_fault,
     robustness::shrinking_keeps_only_the_steps_that_a_failure_needs,

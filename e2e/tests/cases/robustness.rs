@@ -21,6 +21,7 @@ mod play;
 mod probes;
 mod promises;
 mod shrink;
+pub(super) mod soak;
 mod state;
 mod ways;
 
@@ -33,6 +34,7 @@ use weft_fabric::{patience::scaled, sandbox};
 use self::features::{Feature, all_pairs};
 use self::history::Step;
 pub(super) use self::shrink::shrinking_keeps_only_the_steps_that_a_failure_needs;
+pub(super) use self::soak::an_hour_of_changes_and_faults_leaves_nothing_behind;
 use super::churn::number;
 use super::lab::tell;
 

@@ -1,7 +1,7 @@
 //! The table of nightly's steps.
 //!
-//! A step installs what it needs, and takes at most an hour on two processors without KVM. A step
-//! that runs cases has the form `make VERB NAME=VALUE...`, which `make lint` reads.
+//! A step installs what it needs, and takes about an hour at most on two processors without KVM. A
+//! step that runs cases has the form `make VERB NAME=VALUE...`, which `make lint` reads.
 
 /// The name of a step, and its command for a shell.
 pub(crate) type Step = (&'static str, &'static str);
@@ -21,6 +21,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("oldest-kernel", "make e2e-kernel WEFT_CASES=datapath VM=--qemu"),
     ("random", "make e2e-kernel WEFT_CASES=random,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
     ("robustness", "make e2e-kernel WEFT_CASES=robustness WEFT_SEED=$EPOCHSECONDS"),
+    ("soak", "make e2e-kernel WEFT_CASES=soak WEFT_SEED=$EPOCHSECONDS"),
     ("policy-only", "make e2e-kernel WEFT_CASES=policy-only WEFT_SEED=$EPOCHSECONDS"),
     ("huge", "make e2e-kernel WEFT_CASES=huge"),
     ("slow", "make e2e-kernel WEFT_CASES=slow"),

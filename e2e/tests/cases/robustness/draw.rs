@@ -13,26 +13,27 @@ use super::state::{Change, Label, Pod, Replica, Service, State};
 use crate::cases::random_policies;
 
 pub(super) fn history(seed: u64) -> History {
-    let mut draw = Draw {
-        random: StdRng::seed_from_u64(seed),
-        is_policy_only: seed % 5 == 3,
-        features: Features::default(),
-        state: State::default(),
-        steps: Vec::new(),
-    };
+    let mut draw = Draw::new(seed);
+    draw.is_policy_only = seed % 5 == 3;
     let settings = draw.settings();
-    draw.features = Features(
-        draw.some(&draw.served(&Feature::of_objects()))
-            .into_iter()
-            .collect(),
-    );
-    draw.first_objects();
-    for _ in 0..ROUNDS {
-        draw.steps.push(Step::Settle);
-        draw.round();
+    let features = draw.some(&draw.served(&Feature::of_objects()));
+    draw.history(settings, features)
+}
+
+/// Returns a history with all features that one cluster can have. Its pods have names that no other
+/// seed gives, but the same few owners. Its controller is never killed.
+pub(super) fn with_everything(seed: u64) -> History {
+    let mut draw = Draw::new(seed);
+    draw.series = Some(seed);
+    let settings = [Feature::DualStack, Feature::Geneve];
+    let settings = Features(settings.into_iter().chain(Feature::OPTIONS).collect());
+    let mut history = draw.history(settings, Feature::of_objects());
+    for step in history.steps.values_mut() {
+        if let Step::Begin(fault @ Fault::ControllerKilled) = step {
+            *fault = Fault::ControllerFrozen;
+        }
     }
-    let steps = draw.steps.into_iter().enumerate().collect();
-    History { settings, steps }
+    history
 }
 
 /// Returns one fault of each kind.
@@ -50,6 +51,8 @@ pub(super) fn faults(node: u8) -> [Fault; 6] {
 struct Draw {
     random: StdRng,
     is_policy_only: bool,
+    /// A number for the names of pods, if other histories run on the same cluster.
+    series: Option<u64>,
     /// The features that objects may use.
     features: Features,
     state: State,
@@ -57,6 +60,34 @@ struct Draw {
 }
 
 impl Draw {
+    fn new(seed: u64) -> Draw {
+        Draw {
+            random: StdRng::seed_from_u64(seed),
+            is_policy_only: false,
+            series: None,
+            features: Features::default(),
+            state: State::default(),
+            steps: Vec::new(),
+        }
+    }
+
+    fn history(mut self, settings: Features, of_objects: Vec<Feature>) -> History {
+        self.features = Features(of_objects.into_iter().collect());
+        self.first_objects();
+        for _ in 0..ROUNDS {
+            self.steps.push(Step::Settle);
+            self.round();
+        }
+        let steps = self.steps.into_iter().enumerate().collect();
+        History { settings, steps }
+    }
+
+    /// Returns the name for a pod that the next step creates.
+    fn new_name(&self, namespace: &str) -> String {
+        let series = self.series.map(|it| format!("-{it}")).unwrap_or_default();
+        format!("{namespace}/p{}{series}", self.steps.len())
+    }
+
     fn settings(&mut self) -> Features {
         // Geneve counts twice, because only it can be encrypted.
         let encapsulation = self.one(&[&Feature::ENCAPSULATIONS[..], &[Feature::Geneve]].concat());
@@ -184,7 +215,7 @@ impl Draw {
     fn put_replicas(&mut self) {
         for direction in ["ingress", "egress"] {
             if !self.state.replicas.contains_key(direction) || self.random.random_bool(0.3) {
-                let (name, node) = (format!("{SYSTEM}/p{}", self.steps.len()), self.one(&NODES));
+                let (name, node) = (self.new_name(SYSTEM), self.one(&NODES));
                 self.change(Change::Replica(direction, Replica { name, node }));
             }
         }
@@ -209,7 +240,7 @@ impl Draw {
     }
 
     fn add_pod(&mut self, namespace: &str) {
-        let (name, mut pod) = (format!("{namespace}/p{}", self.steps.len()), self.pod());
+        let (name, mut pod) = (self.new_name(namespace), self.pod());
         // An address that one pod has resolved must stay closed for another on the same node.
         if let [Step::Change(Change::Pod(_, Some(first)))] = &self.steps[..]
             && self.features.has(Feature::DomainNames)
@@ -225,6 +256,7 @@ impl Draw {
             app: self.one(&LABELS),
             resolves: self.random.random_bool(0.7),
             names_port: self.random.random_bool(0.7),
+            has_owner: self.series.is_some(),
         }
     }
 

@@ -56,9 +56,17 @@ fn node(number: u8, state: &State) -> Value {
 fn pod(name: &str, pod: &Pod) -> Value {
     let (namespace, name) = name.split_once('/').unwrap_or_default();
     let port = json!({"name": if pod.names_port { "http" } else { "other" }, "containerPort": 80});
+    let labels = json!({"app": pod.app, "all": "x"});
+    let mut metadata = json!({"name": name, "namespace": namespace, "labels": labels});
+    if pod.has_owner {
+        metadata["ownerReferences"] = json!([{
+            "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": pod.app, "uid": pod.app,
+            "controller": true,
+        }]);
+    }
     json!({
         "kind": "Pod",
-        "metadata": {"name": name, "namespace": namespace, "labels": {"app": pod.app, "all": "x"}},
+        "metadata": metadata,
         "spec": {
             "nodeName": format!("n{}", pod.node),
             "containers": [{"name": "main", "image": "none", "ports": [port]}],

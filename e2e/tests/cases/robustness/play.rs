@@ -1,9 +1,10 @@
 //! Plays one history in a lab while the probes run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use tokio::{process::Child, task::JoinSet};
 use weft_e2e::internal::Dnsmasq;
@@ -34,8 +35,15 @@ pub(super) struct Requests {
 }
 
 pub(super) async fn play(history: &History) -> Result<Requests> {
-    let mut requests = Requests::default();
-    let (settings, began) = (&history.settings, Instant::now());
+    with_player(&history.settings, async |it| it.play(history).await).await
+}
+
+/// Runs a function on a cluster without objects. No probe is sent before the first history.
+pub(super) async fn with_player(
+    settings: &Features,
+    run: impl AsyncFnOnce(&mut Player<'_>) -> Result<()>,
+) -> Result<Requests> {
+    let (mut requests, began) = (Requests::default(), Instant::now());
     let config = FabricConfig {
         is_underlay_ipv6: settings.has(Feature::Ipv6),
         ..FabricConfig::default()
@@ -60,8 +68,9 @@ pub(super) async fn play(history: &History) -> Result<Requests> {
             proxies: BTreeMap::new(),
             requests: &mut requests,
         };
+        player.write(player.empty_state())?;
         tokio::select! {
-            played = player.play(history) => played?,
+            played = run(&mut player) => played?,
             Some(failed) = prober.join_next() => failed?.context("the probes")?,
         }
         prober.shutdown().await;
@@ -91,8 +100,8 @@ pub(super) fn steps_in(output: &str) -> Option<usize> {
         .ok()
 }
 
-struct Player<'a> {
-    lab: &'a mut Lab,
+pub(super) struct Player<'a> {
+    pub lab: &'a mut Lab,
     settings: &'a Features,
     cluster: Cluster,
     probes: Probes,
@@ -107,10 +116,8 @@ struct Player<'a> {
 }
 
 impl Player<'_> {
-    async fn play(&mut self, history: &History) -> Result<()> {
-        let mut first = State::default();
-        first.is_policy_only = self.settings.has(Feature::PolicyOnly);
-        self.write(first)?;
+    pub(super) async fn play(&mut self, history: &History) -> Result<()> {
+        self.probes.lock().is_sending = true;
         for (before, step) in history.steps.values().chain([&Step::Settle]).enumerate() {
             let played = before + usize::from(!matches!(step, Step::Settle));
             self.take(step)
@@ -118,6 +125,33 @@ impl Player<'_> {
                 .with_context(|| format!("{history}{PLAYED}{played}"))?;
         }
         Ok(())
+    }
+
+    /// Removes all objects, stops the probes, and forgets all pods, so that another history can
+    /// follow.
+    pub(super) async fn clear(&mut self) -> Result<()> {
+        let empty = self.empty_state();
+        (self.probes.lock().is_sending, self.dns) = (false, None);
+        // As on Kubernetes, a pod's programs close their connections before its port is removed.
+        eventually(async || {
+            ensure!(!self.probes.lock().has_open_requests(), "a request is open");
+            Ok(())
+        })
+        .await?;
+        self.write(empty.clone())?;
+        self.await_last_state().await?;
+        let directory = self.probes.lock().directory.clone();
+        let models = Vec::from_iter(self.states.iter().map(|it| Model::new(it, &directory)));
+        promises::nothing_denied_has_arrived(&self.probes, &models)?;
+        self.probes.lock().forget_pods();
+        self.states.fill(empty);
+        Ok(())
+    }
+
+    fn empty_state(&self) -> State {
+        let mut state = State::default();
+        state.is_policy_only = self.settings.has(Feature::PolicyOnly);
+        state
     }
 
     async fn take(&mut self, step: &Step) -> Result<()> {
@@ -171,7 +205,8 @@ impl Player<'_> {
         Ok(())
     }
 
-    async fn settle(&mut self) -> Result<()> {
+    /// Ends all faults, and waits until the nodes have the last state. Returns its pods.
+    async fn await_last_state(&mut self) -> Result<Vec<Arc<Pod>>> {
         self.cluster.end_faults(self.lab)?;
         self.follow_replicas().await?;
         let (lab, last) = (&*self.lab, self.states.len() - 1);
@@ -192,6 +227,11 @@ impl Player<'_> {
         self.probes.lock().follow(&pods)?;
         self.probes.lock().proxied.clear();
         self.add_proxied_ways();
+        Ok(pods)
+    }
+
+    async fn settle(&mut self) -> Result<()> {
+        let (pods, last) = (self.await_last_state().await?, self.states.len() - 1);
         let (directory, mut ways) = {
             let mut prober = self.probes.lock();
             prober.states.start = last;

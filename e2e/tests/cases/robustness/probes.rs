@@ -36,6 +36,8 @@ pub(super) struct Probes(Arc<Mutex<Prober>>);
 #[derive(Default)]
 pub(super) struct Prober {
     pub directory: Directory,
+    /// False while it only receives.
+    pub is_sending: bool,
     /// The numbers of the states that nodes may have now.
     pub states: Range<usize>,
     /// All probes, by their numbers.
@@ -161,6 +163,16 @@ impl Prober {
         Ok(())
     }
 
+    /// Forgets the pods that have ended, because later ones may get their addresses.
+    pub(super) fn forget_pods(&mut self) {
+        (self.directory).retain(|name, _| self.ends.contains_key(name));
+        self.pass.clear();
+    }
+
+    pub(super) fn has_open_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
     pub(super) fn ways(&self) -> BTreeSet<Way> {
         let ends = Vec::from_iter(self.ends.keys());
         let mut all = ways::all(&self.directory, &ends, &self.services);
@@ -177,7 +189,7 @@ impl Prober {
         self.earlier = self.sent.len();
         // A probe passes the queue of ovs-vswitchd many times. If that overflows, hardly any
         // completes its way.
-        if std::mem::take(&mut self.is_behind) {
+        if std::mem::take(&mut self.is_behind) || !self.is_sending {
             return;
         }
         if self.pass.is_empty() {
@@ -334,6 +346,6 @@ const TOKEN: &str = "probe ";
 const DIGITS: usize = 12;
 /// Time after which a request is given up.
 const REQUEST_TIME: Duration = Duration::from_secs(2);
-/// Source ports are above the node ports, as those of Linux are.
+/// Source ports are those of Linux. weft gives the others to translated clients of a host.
 const FIRST_PORT: u16 = 32_768;
-const PORTS: usize = 32_768;
+const PORTS: usize = 28_232;

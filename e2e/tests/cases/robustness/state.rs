@@ -37,6 +37,8 @@ pub(super) struct Pod {
     pub resolves: bool,
     /// True if its port 80 has the name `http`.
     pub names_port: bool,
+    /// True if it belongs to a workload with the name of its label `app`.
+    pub has_owner: bool,
 }
 
 #[derive(Clone, Debug)]
