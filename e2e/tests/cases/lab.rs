@@ -152,13 +152,19 @@ pub(super) async fn run_in(
 /// Extends the kernel's timeouts for connections without a handshake. On an emulated processor, one
 /// change of policies can outlast the default of half a minute.
 fn keep_idle_connections(node: &Node) -> anyhow::Result<()> {
+    set_udp_timeouts(node, [900, 900])
+}
+
+/// Sets the seconds for which the kernel tracks an idle exchange over UDP: a short one, and a
+/// stream.
+pub(super) fn set_udp_timeouts(node: &Node, seconds: [u32; 2]) -> anyhow::Result<()> {
     if node.datapath() == Datapath::Userspace {
         return Ok(());
     }
     node.netns().run(|| {
-        for name in ["udp_timeout", "udp_timeout_stream"] {
+        for (name, seconds) in ["udp_timeout", "udp_timeout_stream"].iter().zip(seconds) {
             let path = format!("/proc/sys/net/netfilter/nf_conntrack_{name}");
-            fs::write(&path, "900").context(path)?;
+            fs::write(&path, seconds.to_string()).context(path)?;
         }
         anyhow::Ok(())
     })?

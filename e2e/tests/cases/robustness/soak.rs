@@ -15,7 +15,7 @@ use weft_fabric::node::Node;
 
 use super::{SEED, draw, play};
 use crate::cases::churn::number;
-use crate::cases::lab::{Lab, tell};
+use crate::cases::lab::{Lab, set_udp_timeouts, tell};
 use crate::cases::programs::Role;
 
 pub(crate) async fn an_hour_of_changes_and_faults_leaves_nothing_behind() -> Result<()> {
@@ -24,7 +24,7 @@ pub(crate) async fn an_hour_of_changes_and_faults_leaves_nothing_behind() -> Res
     let settings = draw::with_everything(first).settings;
     let played = play::with_player(&settings, async |player| {
         for node in player.lab.fabric.nodes() {
-            use_default_timeouts(node)?;
+            set_udp_timeouts(node, UDP_SECONDS)?;
         }
         player.clear().await?;
         let (before, mut memory) = (Usage::of(player.lab).await?, Vec::new());
@@ -154,20 +154,11 @@ fn anonymous_kib(lab: &Lab) -> Result<usize> {
     Ok(number.context("no RssAnon")?.parse()?)
 }
 
-/// Gives a node the kernel's timeouts for UDP, which a lab extends.
-fn use_default_timeouts(node: &Node) -> Result<()> {
-    node.netns().run(|| {
-        for (name, seconds) in [("udp_timeout", "30"), ("udp_timeout_stream", "120")] {
-            let path = format!("/proc/sys/net/netfilter/nf_conntrack_{name}");
-            fs::write(&path, seconds).context(path)?;
-        }
-        Ok(())
-    })?
-}
-
+/// The kernel's own timeouts, which a lab extends.
+const UDP_SECONDS: [u32; 2] = [30, 120];
 /// Number of histories after which the controller has used each feature.
 const WARM: usize = 2;
-/// More than the kernel keeps a TCP connection whose last packet got no answer.
+/// Longer than the kernel's timeout for a TCP connection with an unacknowledged packet.
 const EXPIRY: Duration = Duration::from_secs(330);
 const POLL: Duration = Duration::from_secs(5);
 /// Most connections of a node that an error lists.
