@@ -279,7 +279,7 @@ impl Ports {
         entry.rivals.get(entry.place_of(node, row).ok()?)
     }
 
-    /// Returns whether a node has a claim whose interface is not marked as installed.
+    /// Returns whether a claim of a node is not marked as installed.
     pub(crate) fn has_waiting_claim(&self, node: &NodeName) -> bool {
         let is_waiting = |row: &Uuid| self.claim(node, row).is_some_and(|it| !it.is_installed);
         self.rows_of(node).iter().any(is_waiting)
