@@ -158,14 +158,14 @@ impl Cluster {
     }
 
     /// Restarts the sessions with these nodes. They are dialled in that order, which takes seconds
-    /// for thousands. So the nodes on which a pod waits come first.
+    /// for thousands. So the nodes on which a pod waits come first, and names decide the rest.
     fn restart_all(
         &mut self,
         mut names: Vec<NodeName>,
         now: Instant,
         effects: &mut Vec<ClusterEffect>,
     ) {
-        names.sort_by_cached_key(|it| !self.ports.has_waiting_claim(it));
+        names.sort_by_cached_key(|it| (!self.ports.has_waiting_claim(it), it.clone()));
         for name in names {
             self.restart_sessions(&name, now, effects);
             self.assume(&name);
