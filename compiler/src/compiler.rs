@@ -109,7 +109,8 @@ impl Compiler {
         self.remote_units = RemoteUnits::default();
         self.engine.run();
         self.engine.program_mut().units.settle();
-        self.reuse.compare(&self.engine);
+        let proxied = std::mem::take(&mut self.engine.program_mut().proxied);
+        self.reuse.compare(&self.engine, proxied);
         let engine = &mut self.engine;
         let mut changed = BTreeMap::new();
         self.nodes.update(engine, |node, change| {

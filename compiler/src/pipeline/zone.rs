@@ -8,6 +8,7 @@
 //! outside.
 
 use weft_expr::NatSide;
+use weft_schema::internal::http::Direction;
 
 use super::stage::DatapathKind;
 
@@ -47,7 +48,13 @@ pub const TRANSLATING_ROUTERS: u32 = 127;
 pub(crate) const GATEWAY_ROUTERS: u32 = 999;
 
 /// First of four zones for the connections to and from the proxy. No interface has these numbers.
-pub(crate) const PROXY: u16 = 65_004;
+const PROXY: u16 = 65_004;
+
+/// Returns the zones of the connections to and from the proxy of a direction.
+pub(crate) const fn of_proxy(direction: Direction) -> [u16; 2] {
+    let first = PROXY + 2 * direction as u16;
+    [first, first + 1]
+}
 
 /// Zones in which a node's host reaches load balancers.
 pub const HOSTS: Zones = Zones {

@@ -9,6 +9,7 @@
 //!
 //! Each flush makes Open vSwitch search all its connections. So it is done when the address is used
 //! again, and not whenever a port is removed. The new port's row exists before its interface does.
+//! Only a port that has had HTTP rules is flushed at its removal too (`reuse/legs.rs`).
 //!
 //! The record of connections (`policy/record.rs`) deletes its entries with such an address. Entries
 //! also match the sender's identity, a number for its labels (`policy/identity.rs`). So nodes
@@ -20,16 +21,19 @@
 //!
 //! Must not: influence a flow. This module depends on history, and flows do not.
 
+mod legs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::net::IpAddr;
 
-use openflow_rs::{CtFlush, CtTuple};
+use openflow_rs::CtFlush;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use uuid::Uuid;
 use weft_schema::internal::cover;
 use weft_schema::keys;
 
+use self::legs::Legs;
 use crate::cells::cell::{self, Engine};
 use crate::network::node::NodeName;
 
@@ -45,6 +49,7 @@ pub(crate) struct Reuse {
     flushes: ByNode<CtFlush>,
     /// The reused addresses of the last compilation, by the nodes whose record must drop them.
     addresses: ByNode<IpAddr>,
+    legs: Legs,
 }
 
 /// A port with its addresses.
@@ -71,11 +76,12 @@ impl Reuse {
     }
 
     /// Compares the observed ports with their new state, and computes the flushes. Call this after
-    /// the engine has run.
-    pub(crate) fn compare(&mut self, engine: &Engine) {
+    /// the engine has run. It has compiled the flows for the HTTP rules of the `proxied` ports.
+    pub(crate) fn compare(&mut self, engine: &Engine, proxied: Vec<Uuid>) {
+        self.legs.add(engine, proxied);
         self.flushes.clear();
         self.addresses.clear();
-        let mut arrived = Vec::new();
+        let (mut arrived, mut left) = (Vec::new(), FxHashMap::default());
         let changed = std::mem::take(&mut self.changed);
         // As at a start, when all ports are new.
         if self.released.is_empty() && changed.values().all(Option::is_none) {
@@ -83,12 +89,18 @@ impl Reuse {
         }
         for (port, before) in changed {
             let (before, now) = (before.map(|it| *it), Holder::of(engine, port));
+            if let (Some(holder), None) = (&before, &now) {
+                let flushes = self.legs.remove(port, &holder.addresses);
+                left.extend(flushes.map(|it| (holder.owner, it)));
+            }
             if before != now {
                 before.into_iter().for_each(|it| self.release(it));
                 arrived.extend(now.map(|holder| (port, holder)));
             }
         }
         for (port, holder) in arrived {
+            // A pod that has only got another row keeps its connections.
+            left.remove(&holder.owner);
             for address in &holder.addresses {
                 let last = self.released.remove(&(holder.network, *address));
                 match last.is_some_and(|last| last != holder.owner) && !holder.may_run {
@@ -97,6 +109,9 @@ impl Reuse {
                     false => {}
                 }
             }
+        }
+        for (node, flushes) in left.into_values() {
+            self.flushes.entry(node).or_default().extend(flushes);
         }
     }
 
@@ -149,19 +164,10 @@ impl Reuse {
     }
 
     fn flush_zone(&mut self, node: &NodeName, zone: Option<u16>, address: IpAddr) {
-        let from = || CtTuple {
-            source: Some(address),
-            ..CtTuple::default()
-        };
-        let all = || CtFlush {
-            zone,
-            ..CtFlush::default()
-        };
         // Flush the address as the source in either direction. Matching the reply direction also
         // finds connections that a load balancer has translated to the address.
-        let (original, reply) = (from(), from());
         let flushes = self.flushes.entry(node.clone()).or_default();
-        flushes.extend([CtFlush { original, ..all() }, CtFlush { reply, ..all() }]);
+        flushes.extend([from_source(zone, address), replies_from(zone, address)]);
     }
 }
 
@@ -182,6 +188,20 @@ impl Holder {
             addresses: port.ips().map(|(_, ip)| ip).collect(),
         })
     }
+}
+
+/// Selects the connections that an address has opened.
+fn from_source(zone: Option<u16>, address: IpAddr) -> CtFlush {
+    let mut flush = CtFlush::default();
+    (flush.zone, flush.original.source) = (zone, Some(address));
+    flush
+}
+
+/// Selects the connections on which an address replies.
+fn replies_from(zone: Option<u16>, address: IpAddr) -> CtFlush {
+    let mut flush = CtFlush::default();
+    (flush.zone, flush.reply.source) = (zone, Some(address));
+    flush
 }
 
 /// Returns the conntrack zones to flush on a node: those of its ports with ACLs in `domain`.

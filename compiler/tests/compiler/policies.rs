@@ -6,6 +6,7 @@ use openflow_rs::CtFlush;
 use uuid::Uuid;
 use weft_compiler::internal::compile_updates;
 use weft_compiler::{Compilation, Compiler, NodeName};
+use weft_schema::internal::http::TICKET;
 
 use crate::network::{Network, dump, node_name};
 
@@ -346,4 +347,37 @@ fn only_an_address_of_another_port_is_flushed_and_only_in_its_own_domain() {
             );
         }
     }
+}
+
+#[test]
+fn the_legs_of_a_removed_port_are_flushed_even_if_its_http_rules_have_gone_before() {
+    let mut network = shop();
+    let (router, switch) = (network.router("r"), network.switch_named("shop"));
+    network.join(router, switch, "0a:58:0a:00:00:01", ["10.0.0.1/24"]);
+    let (web, plain) = (add_api(&mut network, 2, 7), add_api(&mut network, 2, 8));
+    let group = network.group("web", &[web]);
+    let rule = network.rule("to-lport", "outport == @web && tcp.dst == 80", "drop");
+    let ids = &mut network.acls.get_mut(&rule).expect("a rule").external_ids;
+    ids.insert(TICKET.to_owned(), (1u32 << 31).to_string());
+    network.list_rule("web", rule);
+    let mut compiler = network.compile();
+
+    let before = network.clone();
+    network.groups.remove(&group);
+    network.acls.remove(&rule);
+    network.remove_port(plain);
+    assert!(inherited(&mut compiler, &before, &network).is_empty());
+
+    let before = network.clone();
+    network.remove_port(web);
+    let flushes = inherited(&mut compiler, &before, &network);
+    assert_eq!(Vec::from_iter(flushes.keys()), [&node_name(2)]);
+    let selected = |it: &CtFlush| (it.zone, it.original.source, it.reply.source);
+    let address = Some([10, 0, 0, 27].into());
+    let as_server = [65_004, 65_005, 7].map(|zone| (Some(zone), None, address));
+    let as_client = [65_006, 65_007, 7].map(|zone| (Some(zone), address, None));
+    assert_eq!(
+        Vec::from_iter(flushes.values().flatten().map(selected)),
+        [as_server, as_client].concat()
+    );
 }

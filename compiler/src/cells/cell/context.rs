@@ -60,6 +60,8 @@ pub(crate) struct Context {
     pub(crate) holders: HolderChanges,
     /// Changed since this was last taken. `None` unless the caller follows them.
     pub(crate) assignments: Option<Assignments>,
+    /// Ports whose flows for HTTP rules have changed since this was last taken.
+    pub(crate) proxied: Vec<Uuid>,
     /// Number of units that were compiled since this was last taken.
     pub(crate) units_compiled: usize,
     /// Number of flows that were encoded since this was last taken.
@@ -145,6 +147,7 @@ impl Context {
             gateway_numbers: KeyTable::new(Watch::COUNT.into()),
             holders: HolderChanges::default(),
             assignments: None,
+            proxied: Vec::new(),
             locations: FxHashMap::default(),
             units: UnitIndex::default(),
             packer: Packer::default(),
@@ -254,6 +257,9 @@ impl Context {
             let [old, new] = both.map(|it| it.map_or(&[][..], |it| &it.trace_keys));
             self.units.replace(id, old, new);
             self.place(unit, both.map(|it| it.and_then(PlacedUnit::of)));
+        }
+        if let (Key::CompiledUnit(Unit::Proxied(port)), Some(_)) = (key, new) {
+            self.proxied.push(*port);
         }
         if let Key::NodesOfLayer(set) = key {
             let nodes = new.and_then(cell::NodesOfLayer::held).cloned();

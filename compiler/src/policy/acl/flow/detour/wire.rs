@@ -37,7 +37,7 @@ impl Leg {
     }
 
     pub(super) const fn zone(self, direction: Direction) -> u16 {
-        zone::PROXY + 2 * direction as u16 + self as u16
+        zone::of_proxy(direction)[self as usize]
     }
 
     /// Returns the action that looks a packet up among these legs, and continues in `table`.
