@@ -72,4 +72,5 @@ jobs:
           done
           helm push out/files/weft-*.tgz "oci://$REGISTRY/charts"
           case $RELEASE_TAG in *-*) early=true ;; *) early=false ;; esac
-          gh release create "$RELEASE_TAG" --verify-tag --generate-notes --prerelease=$early out/files/*
+          notes="[What you get, and what an upgrade needs]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$RELEASE_TAG/CHANGELOG.md)"
+          gh release create "$RELEASE_TAG" --verify-tag --notes "$notes" --prerelease=$early out/files/*
