@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart manifests/chart/profiles.yaml -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'lab/*' -not -path 'simulator/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-policy-only e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn bench-proxy fuzz fmt lint api docs nightly clean
+.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-policy-only e2e-release e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn bench-proxy fuzz fmt lint api docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -54,6 +54,9 @@ e2e-migration: ## the same cluster, moved from a routed network with kube-proxy 
 e2e-policy-only: ## the same cluster with Flannel, and with a routed network, while weft only enforces policy (CASES=ptp:: selects one)
 	@$(SETUP) build kind conformance flannel -- cargo xtask e2e --policy-only $(CASES)
 
+e2e-release: release ## the same cluster, with the images, the chart and the programs of make release
+	@$(SETUP) build kind -- cargo xtask e2e --release
+
 e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the released manifest and the kernel datapath (CASES=word selects some)
 	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(VM) $(CASES)
 
@@ -78,8 +81,8 @@ render: ## the manifests with values of the chart, into target/manifests (VALUES
 manifests: ## manifests/weft.yaml, all of manifests/base in one file, and the Helm chart
 	@$(SETUP) build -- cargo xtask manifests
 
-release: ## the files of a release for this architecture, into target/release-files
-	@$(SETUP) build -- cargo xtask release
+release: ## the files of a release for this architecture, into target/release-files (IMAGES=no leaves out the images, which need docker)
+	@$(SETUP) build $(if $(filter no,$(IMAGES)),-- cargo xtask release,images -- cargo xtask release --images)
 
 e2e-kernel: ## the packet cases on the kernel datapath, in small virtual machines (CASES=word selects some)
 	@$(SETUP) build fabric test vm $(if $(CASES)$(WEFT_CASES),browser) -- cargo xtask e2e-kernel $(VM) $(CASES)

@@ -9,7 +9,7 @@ env:
   RELEASE_TAG: ${{ github.ref_name }}
   # As in manifests/base/kustomization.yaml.
   REGISTRY: ghcr.io/weft-net
-  IMAGES: weft weft-openvswitch weft-setup
+  IMAGE_NAMES: weft openvswitch setup
 jobs:
   check:
     uses: ./.github/workflows/ci.yml
@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      - run: make release images
+      - run: make release
       - name: Try the package and the images
         run: |
           sudo apt-get install -y ./target/release-files/*.deb
@@ -34,7 +34,6 @@ jobs:
       - run: |
           mkdir -p out/files
           cp target/release-files/*.deb target/release-files/*.tar.gz out/files
-          docker save -o out/images-${{ matrix.arch }}.tar weft:local weft-openvswitch:local weft-setup:local
       - uses: actions/upload-artifact@v4
         with: {name: '${{ matrix.arch }}', path: out, retention-days: 3}
   # Nothing is published until everything is built and checked.
@@ -58,16 +57,16 @@ jobs:
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           for arch in amd64 arm64; do
-            docker load -i out/images-$arch.tar
-            for image in $IMAGES; do
-              name=$REGISTRY/${image#weft-}:$RELEASE_TAG
+            docker load -i "out/files/weft-images-$RELEASE_TAG-linux-$arch.tar.gz"
+            for image in $IMAGE_NAMES; do
+              name=$REGISTRY/$image:$RELEASE_TAG
               grep -qF "image: $name" out/files/weft.yaml
-              docker tag "$image:local" "$name-$arch"
+              docker tag "$name" "$name-$arch"
               docker push "$name-$arch"
             done
           done
-          for image in $IMAGES; do
-            name=$REGISTRY/${image#weft-}:$RELEASE_TAG
+          for image in $IMAGE_NAMES; do
+            name=$REGISTRY/$image:$RELEASE_TAG
             docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
           done
           helm push out/files/weft-*.tgz "oci://$REGISTRY/charts"

@@ -21,6 +21,8 @@ pub(crate) enum Suite {
     PolicyOnly,
     /// Suites of the Kubernetes project.
     Conformance,
+    /// The files that `make release` has written.
+    Release,
     /// An upgrade from this tag or commit. Empty means [`PREVIOUS`].
     Upgrade(String),
 }
@@ -36,10 +38,10 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
         images::build_previous(root, version)?;
     }
     let target = cargo::target(root);
-    if matches!(suite, Suite::Usual | Suite::Faults) {
-        images::build_with_clients(root, &target)?;
-    } else {
-        images::build(root, &target, Profile::Dev)?;
+    match suite {
+        Suite::Usual | Suite::Faults => images::build_with_clients(root, &target)?,
+        Suite::Release => {}
+        _ => images::build(root, &target, Profile::Dev)?,
     }
     // With --workspace, cargo uses the libraries that `make test` has built. A single package may
     // select other features.
@@ -52,6 +54,7 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
         Suite::Migration => test.env("WEFT_SUITE", "migration"),
         Suite::PolicyOnly => test.env("WEFT_SUITE", "policy-only"),
         Suite::Conformance => test.env("WEFT_SUITE", "conformance"),
+        Suite::Release => test.env("WEFT_SUITE", "release"),
         Suite::Upgrade(_) if env::var("WEFT_SUITE").is_ok_and(|it| it == "upgrade-features") => {
             &mut test
         }

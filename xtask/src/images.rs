@@ -225,6 +225,12 @@ fn bootstrap(folder: &Path, image: &str, variant: &str, packages: &str) -> Resul
     Ok(fs::remove_file(archive)?)
 }
 
+/// The images that run in a cluster: their keys in the chart's `images`, and their local names.
+pub(crate) const IN_CLUSTERS: [(&str, &str); 3] = [
+    ("weft", "weft"),
+    ("openvswitch", "weft-openvswitch"),
+    ("setup", "weft-setup"),
+];
 /// The folder and the name of each program.
 const PROGRAMS: [(&str, &str); 2] = [("cli", "weft"), ("cni", "weft-cni")];
 /// The crates that their `main.rs` files name.

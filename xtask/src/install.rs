@@ -134,7 +134,7 @@ fn check(weft: &Path, option: &str, given: &Values, settings: &Settings) -> Resu
 /// Tags the images that were built last, and returns their references as values of the chart.
 fn tag(prefix: &str) -> Result<Values> {
     let mut values = Values::new();
-    for (key, name) in IMAGES {
+    for (key, name) in images::IN_CLUSTERS {
         let local = format!("{name}:local");
         let content = output(Command::new("docker").args(["image", "inspect", CONTENT, &local]))?;
         let hash = sha1_smol::Sha1::from(content).digest().to_string();
@@ -197,12 +197,6 @@ impl Progress {
     }
 }
 
-/// The images that run in a cluster: their keys in the chart's `images`, and their local names.
-const IMAGES: [(&str, &str); 3] = [
-    ("weft", "weft"),
-    ("openvswitch", "weft-openvswitch"),
-    ("setup", "weft-setup"),
-];
 /// The parts of an image that affect its containers. Its ID also depends on the time of the build.
 const CONTENT: &str = "--format={{json .RootFS}}{{json .Config}}";
 const ARCHITECTURES: &str = "--output=jsonpath={.items[*].status.nodeInfo.architecture}";

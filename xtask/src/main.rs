@@ -113,8 +113,8 @@ enum Task {
     },
     /// Write manifests/weft.yaml, all of manifests/base in one file, and the Helm chart
     Manifests,
-    /// Write the files of a release: archives, Debian package, manifests, chart, krew manifest,
-    /// checksums
+    /// Write the files of a release: archives, Debian package, images, manifests, chart, krew
+    /// manifest, checksums
     Release(release::Settings),
     /// Run the packet tests on Debian's newest Open vSwitch, and compare the schema with that of
     /// its newest OVN
@@ -153,6 +153,9 @@ enum Task {
         /// Keep another network and kube-proxy, and let weft enforce policy beside them
         #[arg(long, conflicts_with_all = ["faults", "upgrade_from", "conformance", "migration"])]
         policy_only: bool,
+        /// Install the files of `make release` instead of this tree
+        #[arg(long, exclusive = true)]
+        release: bool,
         /// Names of cases, or parts of names
         cases: Vec<String>,
     },
@@ -229,6 +232,7 @@ fn main() -> ExitCode {
             conformance,
             migration,
             policy_only,
+            release,
             cases,
         } => {
             let suite = match upgrade_from {
@@ -237,6 +241,7 @@ fn main() -> ExitCode {
                 None if conformance => e2e::Suite::Conformance,
                 None if migration => e2e::Suite::Migration,
                 None if policy_only => e2e::Suite::PolicyOnly,
+                None if release => e2e::Suite::Release,
                 None => e2e::Suite::Usual,
             };
             e2e::run(&root, &suite, &cases)

@@ -1,7 +1,7 @@
 //! `cargo xtask release`: the files of a release.
 //!
 //! ```text
-//! on each architecture:  static programs ─▶ archives, Debian package
+//! on each architecture:  static programs ─▶ archives, Debian package, images
 //! once, for all of them: manifests, chart, krew manifest, SHA256SUMS
 //! ```
 //!
@@ -16,9 +16,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
 
 use crate::{
-    cargo, manifests, plugin,
+    cargo,
+    images::{self, Profile},
+    manifests, plugin,
     process::{output, run},
     programs,
 };
@@ -29,6 +32,9 @@ pub(crate) struct Settings {
     /// Package the programs weft and weft-cni of this folder, instead of building optimised ones
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
+    /// Also build the container images, which needs docker, and save them in one archive
+    #[arg(long, conflicts_with_all = ["programs", "combine"])]
+    images: bool,
     /// Folder for the files [default: target/release-files, which is emptied first]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
@@ -54,6 +60,9 @@ pub(crate) fn build(root: &Path, settings: &Settings) -> Result<()> {
     if !settings.combine {
         package(root, settings.programs.as_deref(), &folder)?;
     }
+    if settings.images {
+        save_images(root, &folder)?;
+    }
     combine(root, &folder)
 }
 
@@ -75,13 +84,18 @@ fn check_tag(root: &Path, tag: &str) -> Result<()> {
     Ok(())
 }
 
-/// Writes the files of this machine's architecture.
-fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
-    let architecture = match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
+/// Returns this machine's architecture, as Debian and Kubernetes name it.
+fn architecture() -> Result<&'static str> {
+    match std::env::consts::ARCH {
+        "x86_64" => Ok("amd64"),
+        "aarch64" => Ok("arm64"),
         other => bail!("releases are for amd64 and arm64, not for {other}"),
-    };
+    }
+}
+
+/// Writes the programs and the package of this machine's architecture.
+fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
+    let architecture = architecture()?;
     let names = ["weft", "weft-cni"];
     let built = match programs {
         Some(programs) => names.map(|name| programs.join(name)),
@@ -95,10 +109,36 @@ fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
         run(tar(&folder.join(archive(name, architecture)), stage).args([name, "LICENSE"]))?;
     }
     if programs.is_none() {
-        // The nightly run builds no optimised image. This program is the larger of the two.
+        // This program is larger than the one in the image.
         programs::check_size(&stage.join("weft"))?;
     }
     debian::package(root, stage, architecture, folder)
+}
+
+/// Builds the images, and saves them under the names that the chart has for them.
+fn save_images(root: &Path, folder: &Path) -> Result<()> {
+    images::build(root, &cargo::target(root), Profile::Release)?;
+    let values = fs::read_to_string(root.join("manifests/chart/values.yaml"))?;
+    let values: Value = serde_saphyr::from_str(&values)?;
+    let mut names = Vec::new();
+    for (key, local) in images::IN_CLUSTERS {
+        let name = values["images"][key].as_str();
+        let name = name.with_context(|| format!("the chart has no value images.{key}"))?;
+        run(Command::new("docker").args(["tag", &format!("{local}:local"), name]))?;
+        names.push(name);
+    }
+    let file = folder.join(archive("weft-images", architecture()?));
+    let plain = file.with_extension("");
+    let saved = run(Command::new("docker")
+        .args(["save", "--output"])
+        .arg(&plain)
+        .args(&names));
+    // With these names, the container engine would take a local build for the published one.
+    output(Command::new("docker").args(["image", "rm"]).args(names))?;
+    saved?;
+    run(Command::new("gzip")
+        .args(["--no-name", "--force"])
+        .arg(plain))
 }
 
 /// Builds a static `weft`. Unlike the one in the image, it has the demo.

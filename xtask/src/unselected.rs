@@ -103,6 +103,7 @@ fn of_clusters(program: &Path, calls: &[Call]) -> Result<BTreeSet<String>> {
             "e2e-machines" => "machines",
             "e2e-migration" => "migration",
             "e2e-policy-only" => "policy-only",
+            "e2e-release" => "release",
             "e2e-upgrade" => named.unwrap_or("upgrade"),
             _ => continue,
         };

@@ -30,6 +30,7 @@ mod policies;
 mod pools;
 mod previews;
 mod privileges;
+mod release;
 mod repairs;
 mod requests;
 mod shop;
@@ -113,6 +114,7 @@ pub(crate) const SUITES: &[(&str, &[Group])] = &[
     ),
     ("crowd", &[alone(Cluster::on_kind, CROWD)]),
     ("guides", &[alone(guides::start, GUIDES)]),
+    ("release", &[alone(release::start, RELEASE)]),
     ("migration", &[alone(old_network::start, MIGRATION)]),
     ("policy-only", POLICY_ONLY),
     ("conformance", &[alone(Cluster::on_kind, CONFORMANCE)]),
@@ -216,6 +218,15 @@ const GUIDES: &[Case] = cases![
     guides::the_guide_to_load_balancers_lets_an_outside_client_reach_a_service,
     guides::the_guide_to_the_removal_leaves_nothing_on_the_nodes,
     high_availability::a_controller_of_the_guide_takes_over_from_a_lost_machine,
+];
+
+const RELEASE: &[Case] = cases![
+    install::every_node_becomes_ready,
+    shop::pods_on_all_nodes_reach_each_other,
+    shop::names_resolve_and_services_answer,
+    policies::a_network_policy_selects_who_reaches_a_pod,
+    release::the_program_of_the_archive_is_a_plugin_of_kubectl,
+    release::the_debian_package_installs_and_runs_the_demo,
 ];
 
 const MIGRATION: &[Case] = cases![

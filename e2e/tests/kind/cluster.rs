@@ -276,7 +276,8 @@ pub(crate) fn released_name<'a>(manifests: &'a str, local: &str) -> Option<&'a s
         .find(|name| name.contains(&format!("/{short}:")))
 }
 
-fn start_kind(configuration: &str, images: &[&str]) -> Result<Kind> {
+/// Creates a cluster by kind, with these images and without weft.
+pub(crate) fn start_kind(configuration: &str, images: &[&str]) -> Result<Kind> {
     let kind = Kind::named(KIND, &folder());
     if !is_kept() && kind.exists()? {
         tell("replacing the leftover cluster of an interrupted run");

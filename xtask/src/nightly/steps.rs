@@ -12,7 +12,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("crates-alone", "xtask/setup.sh build -- cargo xtask crates-alone"),
     ("old-programs", "xtask/setup.sh build -- cargo xtask old-programs"),
     ("advisories", "xtask/setup.sh build -- cargo xtask advisories"),
-    ("release", "make release"),
+    ("release", "make e2e-release"),
     ("cargo-install", "xtask/setup.sh build fabric -- cargo xtask cargo-install"),
     ("fuzz", "make fuzz"),
     ("http-servers", "xtask/setup.sh build servers -- cargo run --locked --package weft-proxy --example real_servers"),
