@@ -283,7 +283,7 @@ impl<'a> Model<'a> {
         } else {
             &self.policies
         };
-        let [verdict, _] = self.verdicts(policies, [&from, &to], packet);
+        let [verdict, _] = self.verdicts(way, policies, [&from, &to], packet);
         let packet = self.apply(way, packet, ("egress", &verdict))?;
         if !self.directory[OUTSIDE].own.contains(&packet.to) {
             return Some(packet);
@@ -318,7 +318,7 @@ impl<'a> Model<'a> {
         let unknown = unknown.map(|it| self.subject(&way.from, it));
         let to = self.subject(name, pod);
         let accept = |from: Subject| {
-            let [_, verdict] = self.verdicts(&self.policies, [&from, &to], packet);
+            let [_, verdict] = self.verdicts(way, &self.policies, [&from, &to], packet);
             Some((
                 name.as_str(),
                 self.apply(way, packet, ("ingress", &verdict))?,
@@ -328,18 +328,20 @@ impl<'a> Model<'a> {
         senders.filter_map(accept).collect()
     }
 
-    /// Returns the verdicts of egress and ingress. In the mode policy-only, an HTTP rule drops the
-    /// connections that no other rule allows.
+    /// Returns the verdicts of egress and ingress. In the mode policy-only and on a tenant's
+    /// router, an HTTP rule drops the connections that no other rule allows.
     fn verdicts(
         &self,
+        way: &Way,
         policies: &[Value],
         [from, to]: [&Subject; 2],
         packet: Forwarded,
     ) -> [Verdict; 2] {
         let of = |policies| verdicts(policies, from, to, packet.probe, packet.to.is_ipv4());
         let mut both = of(policies);
+        let lacks_proxies = self.state.is_policy_only || tenant_of(&way.from).is_some();
         for (at, verdict) in both.iter_mut().enumerate() {
-            if self.state.is_policy_only && matches!(verdict, Verdict::Filtered(_)) {
+            if lacks_proxies && matches!(verdict, Verdict::Filtered(_)) {
                 *verdict = of(&self.unfiltered)[at].clone();
             }
         }
@@ -353,8 +355,7 @@ impl<'a> Model<'a> {
         mut packet: Forwarded,
         (direction, verdict): (&str, &Verdict),
     ) -> Option<Forwarded> {
-        let has_proxy =
-            self.state.replicas.contains_key(direction) && tenant_of(&way.from).is_none();
+        let has_proxy = self.state.replicas.contains_key(direction);
         match verdict {
             Verdict::Allowed => {}
             Verdict::Filtered(_) if has_proxy => {
