@@ -10,6 +10,7 @@ mod access;
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
+#[cfg(feature = "demo")]
 use std::path::PathBuf;
 use std::time::Duration;
 
