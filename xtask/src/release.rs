@@ -11,6 +11,7 @@ mod debian;
 
 use std::{
     fs,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -136,6 +137,8 @@ fn save_images(root: &Path, folder: &Path) -> Result<()> {
     // With these names, the container engine would take a local build for the published one.
     output(Command::new("docker").args(["image", "rm"]).args(names))?;
     saved?;
+    // docker lets only the owner read it.
+    fs::set_permissions(&plain, fs::Permissions::from_mode(0o644))?;
     run(Command::new("gzip")
         .args(["--no-name", "--force"])
         .arg(plain))
