@@ -204,10 +204,10 @@ case $jobs in *" fabric "*)
     want ovs-vswitchd openvswitch-switch
     want ip iproute2
     want ping iputils-ping
+    want ovn-nbctl ovn-common
     ;;
 esac
 case $jobs in *" test "*)
-    want ovn-nbctl ovn-common
     want ovn-northd ovn-central
     want ovn-controller ovn-host
     want tcpdump tcpdump
