@@ -50,7 +50,7 @@ pub enum Error {
         source: weft_ovsdb::Error,
     },
     /// The local OVSDB did not reach the expected state in time.
-    #[error("local OVSDB {}: waited {waited:?} for {awaited}; last seen: {seen}", path.display())]
+    #[error("local OVSDB {}: waited {waited:.1?} for {awaited}; last seen: {seen}", path.display())]
     Timeout {
         /// The socket.
         path: PathBuf,

@@ -14,7 +14,7 @@ impl fmt::Display for Trouble {
                 return write!(f, "Its ovsdb-server does not answer: {reason}.");
             }
             Trouble::SwitchDown => {
-                "Its ovsdb-server answers, but ovs-vswitchd does not. If it runs, a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp)."
+                "Its ovsdb-server answers, but ovs-vswitchd does not. If it runs, a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp), or its kernel may lack the module openvswitch."
             }
             Trouble::SwitchSilent => "Its ovs-vswitchd is connected, but does not answer.",
             Trouble::Other(sentence) => sentence,

@@ -383,7 +383,7 @@ fn keep_able(
             Some(_) => NO_SUBNET,
             None => {
                 "its set-up passes no packets for that address to the switch; \
-                 read the log of the set-up, which must have the address in --external-cidr"
+                 wait for the next one, or read its log: --external-cidr must have the address"
             }
         };
         let owner = owner(row);
