@@ -21,7 +21,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("oldest-kernel", "make e2e-kernel WEFT_CASES=datapath VM=--qemu"),
     ("random", "make e2e-kernel WEFT_CASES=random,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
     ("robustness", "make e2e-kernel WEFT_CASES=robustness WEFT_SEED=$EPOCHSECONDS"),
-    ("soak", "make e2e-kernel WEFT_CASES=soak WEFT_SEED=$EPOCHSECONDS"),
+    ("soak", "make e2e-kernel WEFT_CASES=soak VM=--minutes=90 WEFT_SEED=$EPOCHSECONDS"),
     ("policy-only", "make e2e-kernel WEFT_CASES=policy-only WEFT_SEED=$EPOCHSECONDS"),
     ("huge", "make e2e-kernel WEFT_CASES=huge"),
     ("slow", "make e2e-kernel WEFT_CASES=slow"),
