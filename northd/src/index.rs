@@ -112,7 +112,7 @@ pub(crate) use resource::Resource;
 pub(crate) use row::{Delta, Row};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};
 pub use services::{Listener, Unserved};
-pub(crate) use services::{has_recorded_addresses, read_addresses, status_with};
+pub(crate) use services::{has_recorded_addresses, loss_of_addresses, read_addresses, status_with};
 pub(crate) use topology::hosts::record_of as host_record_of;
 
 /// What [`Index::translate`] found.

@@ -77,7 +77,9 @@ use super::workloads::labels::{
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 pub use self::ingress::{INGRESS, LOAD_BALANCER_CLASS};
-pub(crate) use self::ingress::{has_recorded_addresses, read as read_addresses, status_with};
+pub(crate) use self::ingress::{
+    has_recorded_addresses, loss_of_addresses, read as read_addresses, status_with,
+};
 pub use self::listeners::{Listener, Unserved};
 pub(crate) use self::rows::{GroupId, ServiceRows};
 pub use self::spec::written_source_ranges;

@@ -47,7 +47,8 @@ pub(super) struct Notes {
     /// Back-off of failed writes. Each future ends when its place can be tried again.
     resting: FuturesUnordered<BoxFuture<'static, Place>>,
     failures: BTreeMap<Place, Failure>,
-    /// Receives a problem for each note that is refused repeatedly.
+    /// Receives a problem for each note that is refused repeatedly, and for each address that a
+    /// Service loses.
     problems: mpsc::Sender<Change>,
 }
 
@@ -174,7 +175,7 @@ impl Notes {
             && let Some(place) = self.waiting.pop_front()
         {
             if let Some(note) = self.wanted.get(&place) {
-                let writing = write(self.client.clone(), note.clone());
+                let writing = write(self.client.clone(), note.clone(), self.problems.clone());
                 self.writing.push(Box::pin(writing));
             }
         }
@@ -191,13 +192,13 @@ fn note_failure(object: &ObjectRef, key: &str, error: impl Display) {
     note_retry(action, format_args!("{object}: {key}: {error}"));
 }
 
-async fn write(client: Client, note: Note) -> (Note, Outcome) {
+async fn write(client: Client, note: Note, problems: mpsc::Sender<Change>) -> (Note, Outcome) {
     let object = &note.object;
     let written = match object.kind.as_str() {
         "Node" => apply(Api::<Node>::all(client), &note).await,
         "Service" => {
             let services = Api::<Service>::namespaced(client, &object.namespace);
-            publish(&services, &note).await
+            publish(&services, &note, &problems).await
         }
         _ => {
             let pods = Api::<Pod>::namespaced(client, &object.namespace);
@@ -262,7 +263,11 @@ where
 }
 
 /// Writes the load balancer addresses of weft into a Service's status, and keeps all else in there.
-async fn publish(services: &Api<Service>, note: &Note) -> Result<(), kube::Error> {
+async fn publish(
+    services: &Api<Service>,
+    note: &Note,
+    problems: &mpsc::Sender<Change>,
+) -> Result<(), kube::Error> {
     let name = &note.object.name;
     let service = services.get(name).await?;
     if service.metadata.uid.as_deref() != Some(&note.uid) {
@@ -281,6 +286,15 @@ async fn publish(services: &Api<Service>, note: &Note) -> Result<(), kube::Error
     };
     let patch = Patch::Merge(patch);
     services.patch_status(name, &terms, &patch).await?;
+    // After this write, nothing else shows which address the Service had.
+    if let Some(loss) = index::loss_of_addresses(&service, &addresses) {
+        let problem = Diagnostic::new(note.object.clone(), index::INGRESS, loss);
+        if let Some(permit) = LOSSES.permit(Instant::now()) {
+            let withheld = permit.withheld;
+            warn!(withheld, "{problem}");
+        }
+        let _ = problems.try_send(Change::Reported(problem));
+    }
     Ok(())
 }
 
@@ -291,6 +305,7 @@ const MANAGER: &str = "weft";
 /// Field manager of the annotation `network-status`.
 pub(super) const STATUS_MANAGER: &str = "weft/network-status";
 static FAILURES: LogLimit = LogLimit::new(10, Duration::from_secs(10));
+static LOSSES: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 static REFUSALS: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 /// Number of failures after which a problem is reported.
 const REPORTED_AFTER: u32 = 4;

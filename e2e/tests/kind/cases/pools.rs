@@ -13,7 +13,23 @@ pub(crate) fn an_address_of_a_metallb_pool_is_reached_from_outside_without_a_rou
     cluster: &Cluster,
 ) -> Result<()> {
     with_address(cluster, |address| {
-        await_holder(cluster, address, |_| true).map(drop)
+        await_holder(cluster, address, |_| true)?;
+        change_pool(cluster, address)
+    })
+}
+
+/// Replaces the only address of the pool. The Service gets the new one, and an Event names both.
+fn change_pool(cluster: &Cluster, old: &str) -> Result<()> {
+    let (prefix, _) = old.rsplit_once('.').context("an IPv4 address")?;
+    let new = format!("{prefix}.241");
+    cluster.apply(&objects(&new))?;
+    await_set_up(cluster, |networks| networks.contains(&format!("{new}/32")))?;
+    await_holder(cluster, &new, |_| true)?;
+    eventually(|| {
+        let events = cluster.kubectl("events -n shop --for service/announced")?;
+        let is_told = |it: &str| it.contains(&format!("lost {old},")) && it.contains(&new);
+        ensure!(events.lines().any(is_told), "{events}");
+        Ok(())
     })
 }
 
@@ -70,7 +86,7 @@ fn with_address(cluster: &Cluster, case: impl FnOnce(&str) -> Result<()>) -> Res
     let prefix = format!("{a}.{b}.{c}.");
     let (address, network) = (format!("{prefix}240"), format!("{prefix}240/32"));
     add_kinds(cluster)?;
-    cluster.apply(&OBJECTS.replace("PREFIX", &prefix))?;
+    cluster.apply(&objects(&address))?;
     await_set_up(cluster, |networks| networks.contains(&network))?;
     let ingress = "{.status.loadBalancer.ingress[0].ip}";
     cluster.wait(&format!(
@@ -80,7 +96,12 @@ fn with_address(cluster: &Cluster, case: impl FnOnce(&str) -> Result<()>) -> Res
 
     cluster.kubectl("delete -n shop service announced")?;
     remove_kinds(cluster)?;
-    await_set_up(cluster, |networks| !networks.contains(&network))
+    let is_left = |networks: &str| networks.contains(&format!("{prefix}24"));
+    await_set_up(cluster, |networks| !is_left(networks))
+}
+
+fn objects(address: &str) -> String {
+    OBJECTS.replace("ADDRESS", address)
 }
 
 /// Adds the CustomResourceDefinitions of MetalLB's kinds.
@@ -137,7 +158,7 @@ const OBJECTS: &str = "
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
 metadata: {name: lan, namespace: weft-system}
-spec: {addresses: [PREFIX240-PREFIX240], autoAssign: false}
+spec: {addresses: [ADDRESS-ADDRESS], autoAssign: false}
 ---
 apiVersion: metallb.io/v1beta1
 kind: L2Advertisement

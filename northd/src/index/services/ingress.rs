@@ -189,6 +189,33 @@ pub(crate) fn status_with(
     }
 }
 
+/// Describes the allocated addresses that a Service loses if weft's addresses become `addresses`.
+/// `None` if it loses none, or if its author has asked for the change.
+pub(crate) fn loss_of_addresses(
+    service: &core::Service,
+    addresses: &BTreeSet<IpAddr>,
+) -> Option<String> {
+    let (spec, known) = (service.spec.as_ref()?, Ingress::of(service));
+    let wants_pool = spec.type_.as_deref() == Some("LoadBalancer") && named(service).is_empty();
+    let has_family = |address: &&IpAddr| {
+        let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+        let families = spec.ip_families.as_ref();
+        families.is_none_or(|all| all.iter().any(|it| it == family))
+    };
+    let lost = known.recorded.difference(addresses).filter(has_family);
+    let lost = Vec::from_iter(lost.map(ToString::to_string)).join(" and ");
+    if !wants_pool || known.is_named || lost.is_empty() {
+        return None;
+    }
+    let remedy = match Vec::from_iter(addresses.iter().map(ToString::to_string)) {
+        now if now.is_empty() => "give the Service a pool with a free address".to_owned(),
+        now => format!("point its clients and DNS records to {}", now.join(" and ")),
+    };
+    Some(format!(
+        "the Service has lost {lost}, which its pools no longer offer to it; {remedy}"
+    ))
+}
+
 /// Reads addresses that are separated by commas.
 pub(crate) fn read(list: &str) -> BTreeSet<IpAddr> {
     let addresses = list.split(',');

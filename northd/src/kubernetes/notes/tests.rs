@@ -1,4 +1,4 @@
-//! The status of a Service that two controllers write to, on an API server in memory.
+//! Writes of notes, to an API server in memory.
 
 use std::sync::{Arc, Mutex};
 
@@ -33,11 +33,10 @@ fn answer(service: &mut Value, method: &Method, body: &[u8]) -> (u16, Value) {
     (200, service.clone())
 }
 
-#[tokio::test]
-async fn an_entry_that_another_controller_adds_at_the_same_time_survives() {
-    let service = json!({"apiVersion": "v1", "kind": "Service",
-        "metadata": {"name": "web", "namespace": "shop", "uid": "u", "resourceVersion": "1"},
-        "status": {"loadBalancer": {"ingress": [{"hostname": "lb.example.org"}]}}});
+/// Writes `addresses` into the status of the Service. Returns that, and the problems.
+async fn published(spec: Value, status: Value, addresses: &str) -> (Value, Vec<String>) {
+    let service = json!({"apiVersion": "v1", "kind": "Service", "spec": spec, "status": status,
+        "metadata": {"name": "web", "namespace": "shop", "uid": "u", "resourceVersion": "1"}});
     let service = Arc::new(Mutex::new(service));
     let known = Arc::clone(&service);
     let server = tower::service_fn(move |request: Request<Body>| {
@@ -51,17 +50,63 @@ async fn an_entry_that_another_controller_adds_at_the_same_time_survives() {
             Ok::<_, kube::Error>(response.unwrap())
         }
     });
-    let (problems, _reported) = mpsc::channel(1);
+    let (problems, mut reported) = mpsc::channel(4);
     let mut notes = Notes::new(Client::new(server, "default"), problems);
     let note = Note {
         object: ObjectRef::service("shop", "web"),
         uid: "u".into(),
         key: index::INGRESS.into(),
-        value: "203.0.113.7".into(),
+        value: addresses.into(),
     };
     notes.want(note.clone());
     assert_eq!(notes.next().await, [note]);
-    let service = service.lock().unwrap();
+    let mut problems = Vec::new();
+    while let Ok(Change::Reported(problem)) = reported.try_recv() {
+        problems.push(problem.message);
+    }
+    let service = service.lock().unwrap().clone();
+    (service, problems)
+}
+
+#[tokio::test]
+async fn a_service_is_told_once_of_an_address_that_it_loses_against_its_will() {
+    let status = json!({"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]},
+        "conditions": [{"type": "weft.dev/LoadBalancer", "status": "True", "reason": "Allocated",
+            "message": "203.0.113.7", "lastTransitionTime": "2026-01-05T10:00:00Z"}]});
+    let balancer = || json!({"type": "LoadBalancer"});
+    for (spec, addresses, remedy) in [
+        (balancer(), "203.0.113.8", Some("records to 203.0.113.8")),
+        (balancer(), "", Some("a pool with a free address")),
+        (balancer(), "203.0.113.7,2001:db8::7", None),
+        (json!({"type": "ClusterIP"}), "", None),
+        (
+            json!({"type": "LoadBalancer", "ipFamilies": ["IPv6"]}),
+            "2001:db8::7",
+            None,
+        ),
+        (
+            json!({"type": "LoadBalancer", "loadBalancerIP": "203.0.113.8"}),
+            "203.0.113.8",
+            None,
+        ),
+    ] {
+        let (_, problems) = published(spec, status.clone(), addresses).await;
+        assert_eq!(
+            problems.len(),
+            usize::from(remedy.is_some()),
+            "{problems:?}"
+        );
+        for (problem, remedy) in problems.iter().zip(remedy) {
+            assert!(problem.contains("lost 203.0.113.7,"), "{problem}");
+            assert!(problem.ends_with(remedy), "{problem}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_entry_that_another_controller_adds_at_the_same_time_survives() {
+    let status = json!({"loadBalancer": {"ingress": [{"hostname": "lb.example.org"}]}});
+    let (service, _) = published(json!({}), status, "203.0.113.7").await;
     assert_eq!(
         service["status"]["loadBalancer"]["ingress"],
         json!([
