@@ -60,7 +60,7 @@ pub(crate) struct NodeDatabase {
 }
 
 /// The OpenFlow port of each interface.
-type Ofports = Arc<Mutex<HashMap<Uuid, i64>>>;
+pub(crate) type Ofports = Arc<Mutex<HashMap<Uuid, i64>>>;
 
 /// The interfaces that are not marked as installed yet.
 type Waiting = Arc<Mutex<HashMap<Uuid, oneshot::Sender<Instant>>>>;
@@ -130,6 +130,10 @@ impl NodeDatabase {
 
     pub(crate) fn waiting(&self) -> usize {
         lock(&self.waiting).len()
+    }
+
+    pub(crate) fn ofports(&self) -> Ofports {
+        self.ofports.clone()
     }
 
     pub(crate) fn ofport(&self, interface: &str) -> Option<u16> {

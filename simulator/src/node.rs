@@ -85,7 +85,10 @@ impl Node {
         let database = NodeDatabase::start(simulator.schema.clone(), name, ip, runtime).await?;
         let served = Arc::new(Served {
             database: database.server().clone(),
-            switch: Mutex::new(Switch::new(address.ip().to_bits().into())),
+            switch: Mutex::new(Switch::new(
+                address.ip().to_bits().into(),
+                database.ofports(),
+            )),
             behaviour: watch::Sender::new(Behaviour::Healthy),
             life: Mutex::new(Life::new(runtime)),
             tls: acceptor(&issued, &simulator.controllers_ca)?,

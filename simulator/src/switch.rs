@@ -28,6 +28,7 @@ pub(crate) use self::statistics::Listing;
 use self::statistics::Reply;
 use self::tables::{Change, Tables};
 use crate::Behaviour;
+use crate::database::Ofports;
 
 /// The size of a switch's tables, and totals since its node was added.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,6 +59,7 @@ pub(crate) struct Switch {
     /// True in the mode policy-only, where no host has a port.
     pub(crate) lacks_host: bool,
     datapath_id: u64,
+    ofports: Ofports,
     tables: Tables,
     options: Vec<TlvMapping>,
     config: SwitchConfig,
@@ -105,10 +107,11 @@ enum Refusal {
 }
 
 impl Switch {
-    pub(crate) fn new(datapath_id: u64) -> Switch {
+    pub(crate) fn new(datapath_id: u64, ofports: Ofports) -> Switch {
         Switch {
             lacks_host: false,
             datapath_id,
+            ofports,
             tables: Tables::default(),
             options: Vec::new(),
             config: SwitchConfig {
@@ -127,7 +130,7 @@ impl Switch {
         *self = Switch {
             activity: self.activity,
             lacks_host: self.lacks_host,
-            ..Switch::new(self.datapath_id)
+            ..Switch::new(self.datapath_id, self.ofports.clone())
         };
     }
 
@@ -257,7 +260,7 @@ impl Switch {
                     request.body,
                     MultipartRequest::Unknown { kind, .. } if kind == statistics::FLOW_MONITOR
                 );
-                match statistics::reply(&self.tables, xid, request.body, pool)? {
+                match statistics::reply(&self.tables, &self.ofports, xid, request.body, pool)? {
                     Reply::Whole(reply) => Some(reply),
                     Reply::List(listing) => return Ok(Step::List(listing)),
                 }

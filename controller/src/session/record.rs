@@ -11,6 +11,9 @@
 //!   each minute, on request, after a port has left ─▶ reading ─▶ a tally, and a bundle of deletions
 //! ```
 //!
+//! A port can leave unnoticed while the switch is disconnected, and its last reports and notes can
+//! follow it. So a reading first lists the ports, and deletes the entries of all others.
+//!
 //! Each bundle makes the switch revalidate all of its cached flows, so entries are installed
 //! together. Bundles and readings are *exchanges*: messages that end with a barrier. One is pending
 //! at a time, behind any change of the network. The entry that folds a sweep does not wait for the
@@ -31,7 +34,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use openflow_rs::internal::Statistics;
 use openflow_rs::{
-    BundleAdd, BundleStep, Flow, FlowCommand, FlowDesc, FlowMod, Message, MultipartReply, PacketIn2,
+    BundleAdd, BundleStep, Flow, FlowCommand, FlowDesc, FlowMod, Message, MultipartReply,
+    MultipartRequest, PacketIn2, Part, PortNo,
 };
 use weft_compiler::Ofport;
 use weft_compiler::internal::{Kind, Note};
@@ -53,6 +57,8 @@ pub(super) struct Record {
     allowances: [Allowance; 2],
     /// The notes that the reading in progress has listed.
     notes: Vec<FlowDesc>,
+    /// The ports that it has listed, until that list ends.
+    ports: BTreeSet<u16>,
     misses: Misses,
     /// Time of the next tally and bundle. `None` if there is nothing for them.
     send_at: Option<Instant>,
@@ -104,6 +110,7 @@ impl Record {
             exchange: None,
             allowances: [(); 2].map(|()| Allowance::new(REPORTS_MAX, SECOND)),
             notes: Vec::new(),
+            ports: BTreeSet::new(),
             misses: Misses::default(),
             send_at: None,
             recent: 0,
@@ -142,7 +149,7 @@ impl Record {
     /// Handles the end of the connection.
     pub(super) fn disconnected(&mut self) {
         self.entries.interrupt();
-        self.notes = Vec::new();
+        (self.notes, self.ports) = (Vec::new(), BTreeSet::new());
         (self.exchange, self.last_read, self.read_at) = (None, None, None);
         self.is_requested = false;
     }
@@ -239,15 +246,21 @@ impl Record {
                 self.entries.end_bundle(*is_committed, now);
                 self.exchange = None;
             }
-            (Exchange::Reading, Message::MultipartReply(part)) => self.read(&part.body, now),
+            (Exchange::Reading, Message::MultipartReply(part)) => self.read(part, now),
             (Exchange::Reading, Message::BarrierReply) => return self.end_reading(host, now),
             _ => {}
         }
         None
     }
 
-    fn read(&mut self, reply: &MultipartReply, now: Instant) {
-        if let MultipartReply::Flows(flows) = reply {
+    fn read(&mut self, part: &Part<MultipartReply>, now: Instant) {
+        if let MultipartReply::Ports(ports) = &part.body {
+            (self.ports).extend(ports.iter().filter_map(|it| it.port.to_u16()));
+            if !part.more {
+                let ports = std::mem::take(&mut self.ports);
+                self.entries.leave(|it| !ports.contains(&it.ofport.get()));
+            }
+        } else if let MultipartReply::Flows(flows) = &part.body {
             for listed in flows {
                 if let Some((pattern, reports)) = Pattern::of_entry(&listed.flow) {
                     self.entries.read(pattern, reports, &listed.stats, now);
@@ -255,7 +268,7 @@ impl Record {
                     self.notes.push(listed.clone());
                 }
             }
-        } else if let Some(Statistics::Meters(meters)) = Statistics::of(reply)
+        } else if let Some(Statistics::Meters(meters)) = Statistics::of(&part.body)
             && let Some((_, metered, dropped)) = meters.first()
         {
             self.misses.read(*metered, *dropped);
@@ -342,7 +355,7 @@ impl Record {
         if self.is_on() && self.read_at.is_none_or(|at| now >= at) {
             self.read_at = Some(now + READ_INTERVAL);
             self.exchange = Some(Exchange::Reading);
-            return reading();
+            return reading(!self.entries.is_empty());
         }
         self.send_at.take_if(|at| now >= *at)?;
         self.add_tally(now);
@@ -411,11 +424,12 @@ impl Misses {
     }
 }
 
-/// Returns the requests for the entries, the notes and the meter.
-fn reading() -> Option<Bytes> {
+/// Returns the requests for the ports, the entries, the notes and the meter.
+fn reading(needs_ports: bool) -> Option<Bytes> {
+    let ports = needs_ports.then_some(MultipartRequest::Ports(PortNo::ANY));
     let tables = Pattern::TABLES.into_iter().chain([Note::TABLE]);
-    let flows = tables.map(request::flows_of);
-    let requests = flows.chain([Statistics::meter_request(Kind::Connection.meter()?)]);
+    let lists = ports.into_iter().chain(tables.map(request::flows_of));
+    let requests = lists.chain([Statistics::meter_request(Kind::Connection.meter()?)]);
     let requests = requests.map(|it| request::encode(XID, request::multipart(it)));
     Some(requests.chain([request::barrier(XID)]).flatten().collect())
 }

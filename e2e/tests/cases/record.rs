@@ -179,6 +179,33 @@ pub(super) async fn a_burst_a_stopped_controller_and_a_late_start_hide_no_pair()
     .await
 }
 
+pub(super) async fn the_entries_of_a_pod_that_leaves_without_a_controller_are_deleted() -> Result<()>
+{
+    lab::run(2, SHOP, async |lab: &mut Lab| {
+        let [web, desk, db] = lab.pods(["shop/web", "shop/desk", "shop/db"]).await?;
+        settle(lab).await?;
+        for to in [&web, &db] {
+            send(&desk, (address(to, Family::Ipv4)?, 53).into(), 1).await?;
+        }
+        await_entries(lab, 2).await?;
+
+        lab.kill_weft()?;
+        web.stop().await?;
+        drop(web);
+        let rest = SHOP.split("---\n").filter(|it| !it.contains("name: web,"));
+        lab.write("case", Some(&Vec::from_iter(rest).join("---\n")))?;
+        lab.restart_weft()?;
+        eventually(async || {
+            // Each query causes a reading.
+            let (lines, found) = (lines().await?, entries(lab).await?);
+            ensure!(found == 1, "{found} entries for {lines:#?}");
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
 /// Opens a connection, and returns its two ends.
 async fn open(from: &Pod, to: &Pod, family: Family, port: u16) -> Result<[TcpStream; 2]> {
     let target = SocketAddr::new(address(to, family)?, port);

@@ -8,15 +8,17 @@
 
 use std::collections::VecDeque;
 
-use bytes::BufMut as _;
+use bytes::{BufMut as _, Bytes};
 use openflow_rs::{
     ALL_GROUPS, ALL_METERS, FlowRequest, MESSAGE_MAX, Message, Meter, MultipartReply,
-    MultipartRequest, Part, VERSION,
+    MultipartRequest, Part, PortDesc, PortNo, VERSION,
 };
 
 use super::pool::{EntryId, Pool};
 use super::tables::{MATCH_AT, PRIORITY_AT, TABLE_AT, TABLES, Tables, match_end};
 use super::{Refusal, decode, groups, long, record, short};
+use crate::database::Ofports;
+use crate::lock;
 
 pub(super) enum Reply {
     Whole(Message),
@@ -35,6 +37,7 @@ pub(crate) struct Listing {
 
 pub(super) fn reply(
     tables: &Tables,
+    ofports: &Ofports,
     xid: u32,
     request: MultipartRequest,
     pool: &Pool,
@@ -61,15 +64,26 @@ pub(super) fn reply(
             let meters = MultipartReply::Meters(meters(tables, id).cloned().collect());
             Reply::Whole(Message::MultipartReply(Part::last(meters)))
         }
-        // The controller asks only for the state of watches, and no BFD runs here.
         MultipartRequest::Ports(_) => {
-            let ports = MultipartReply::Ports(Vec::new());
+            let ports = MultipartReply::Ports(lock(ofports).values().filter_map(port).collect());
             Reply::Whole(Message::MultipartReply(Part::last(ports)))
         }
         MultipartRequest::Unknown { kind, body } => {
             Reply::Whole(whole(kind, counters(tables, kind, &body, pool)?))
         }
         other => return Err(Refusal::Unsupported(format!("the request {other:?}"))),
+    })
+}
+
+/// Describes a port by its number alone. No BFD runs here, so no watch is live.
+fn port(number: &i64) -> Option<PortDesc> {
+    Some(PortDesc {
+        port: PortNo::from_u16((*number).try_into().ok()?),
+        address: [0; 6],
+        name: Bytes::new(),
+        config: 0,
+        state: 0,
+        properties: Bytes::new(),
     })
 }
 

@@ -288,6 +288,10 @@ impl Entries {
         leaving.map(|(_, entry)| entry.is_leaving = true).count() > 0
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     /// Returns whether entries wait for their last reading.
     pub(super) fn has_leaving(&self) -> bool {
         self.all.values().any(|it| it.is_leaving)

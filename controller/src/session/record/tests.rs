@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use openflow_rs::{
-    BundleControl, Field, FlowDesc, FlowStats, Match, MultipartRequest, NO_BUFFER, Part,
+    BundleControl, Field, FlowDesc, FlowStats, Match, MultipartRequest, NO_BUFFER, PortDesc,
 };
 
 use super::entries::{ENTRIES_MAX, PORT_BUDGET, SOURCE_BUDGET};
@@ -129,6 +129,8 @@ struct Node {
     now: Instant,
     is_connected: bool,
     refuses: bool,
+    /// The numbers of its ports.
+    ports: BTreeSet<u16>,
     /// In the order of their priorities.
     flows: Vec<Installed>,
     /// True if it takes notes.
@@ -151,6 +153,7 @@ impl Node {
             now: Instant::now(),
             is_connected: true,
             refuses: false,
+            ports: (1..=u8::MAX.into()).collect(),
             flows: Vec::new(),
             learns: false,
             notes: Vec::new(),
@@ -285,6 +288,10 @@ impl Node {
                     let done = BundleControl::new(it.id, BundleStep::CommitReply);
                     replies.extend((!self.refuses).then_some(Message::BundleControl(done)));
                 }
+                Message::MultipartRequest(Part {
+                    body: MultipartRequest::Ports(_),
+                    ..
+                }) => replies.extend(self.list_ports().map(Message::MultipartReply)),
                 Message::MultipartRequest(request) => {
                     replies.push(Message::MultipartReply(Part::last(
                         self.list(&request.body),
@@ -330,6 +337,21 @@ impl Node {
                 },
             );
         }
+    }
+
+    /// Returns a part for each port.
+    fn list_ports(&self) -> impl Iterator<Item = Part<MultipartReply>> {
+        self.ports.iter().map(|number| Part {
+            more: Some(number) != self.ports.last(),
+            body: MultipartReply::Ports(vec![PortDesc {
+                port: PortNo::from_u16(*number),
+                address: [0; 6],
+                name: Bytes::new(),
+                config: 0,
+                state: 0,
+                properties: Bytes::new(),
+            }]),
+        })
     }
 
     fn list(&self, request: &MultipartRequest) -> MultipartReply {
@@ -549,6 +571,23 @@ fn entries_are_read_before_they_leave_with_their_port_or_address() {
     node.record.ports_left(&BTreeSet::from_iter(Ofport::new(7)));
     node.run();
     assert_eq!((node.counts.len(), node.flows.len()), (0, 0));
+}
+
+#[test]
+fn no_entry_stays_after_a_late_report_a_late_note_or_a_port_that_left_unnoticed() {
+    let [kept, unnoticed, reported, noted] = [3, 5, 7, 9].map(|port| Syn::between(2, port));
+    let mut node = Node::new();
+    node.learns = true;
+    node.stream([kept, unnoticed].into_iter().cycle().take(8), 1);
+    node.ports.retain(|it| ![5, 7, 9].contains(it));
+    let left = [7, 9].into_iter().filter_map(Ofport::new);
+    node.record.ports_left(&left.collect());
+    node.send(reported);
+    node.note(noted);
+    node.pass(READ_INTERVAL * 2);
+    let counts = [kept, unnoticed, reported, noted].map(|it| node.count(it));
+    assert_eq!(counts, [4, 4, 1, 1]);
+    assert_eq!((node.flows.len(), node.notes.len()), (1, 0));
 }
 
 #[test]
