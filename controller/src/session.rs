@@ -346,7 +346,12 @@ impl Session {
         let listing = reading.awaits(xid).then(|| Listing::of(message))??;
         (self.heard, self.answered, self.echo_asked) = (now, now, false);
         let ledgers = (&mut self.flows, &mut self.groups, &mut self.meters);
-        reading.take_listing((xid, &listing), ledgers, &mut self.connections, known);
+        reading.take_listing(
+            (xid, &listing),
+            ledgers,
+            &mut self.connections,
+            (known, now),
+        );
         let mut effects = Vec::new();
         self.end_reading(&mut effects);
         Some(self.proceed(now, effects))

@@ -16,11 +16,12 @@
 //! that order, and a look-up first tries the entry after the last match, which is in the cache.
 //!
 //! Invariant: a switch gets the same entries with any contents of the table.
-//! Must not: grow without limit, whatever switches list.
+//! Must not: grow without limit, whatever switches list, or with the changes of the past.
 
 use std::hash::{BuildHasher as _, Hash};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::internal::{Listed, PackedFlow};
@@ -79,17 +80,20 @@ struct Table<V: Encoded> {
     layers: FxHashMap<LayerId, (SharedMap<V::Key, V>, Bits)>,
     /// Estimate of the table's memory.
     bytes: usize,
+    /// Time of its first read.
+    began: Option<Instant>,
 }
 
 impl<V: Encoded> Known<V> {
     /// Begins a read.
-    pub(super) fn begin(&self) -> Seen<V> {
+    pub(super) fn begin(&self, now: Instant) -> Seen<V> {
         let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Entries that have left their layer end only this way. The next read fills the table
         // again.
-        if write(&current).bytes > BYTES_MAX {
+        if write(&current).is_spent(now) {
             *current = Arc::default();
         }
+        write(&current).began.get_or_insert(now);
         Seen {
             table: Arc::clone(&current),
             numbers: Bits::default(),
@@ -164,6 +168,10 @@ impl<V: Encoded> Seen<V> {
 }
 
 impl<V: Encoded> Table<V> {
+    fn is_spent(&self, now: Instant) -> bool {
+        self.bytes > BYTES_MAX || self.began.is_some_and(|at| now >= at + LIFETIME)
+    }
+
     /// Returns the number of the entry at a position of `listings`, if it has these bytes.
     fn number_at(&self, position: usize, listed: &Listed<'_>) -> Option<usize> {
         let (place, number) = self.listings.get(position)?;
@@ -251,6 +259,7 @@ impl<V: Encoded> Default for Table<V> {
             entries: Vec::new(),
             layers: FxHashMap::default(),
             bytes: 0,
+            began: None,
         }
     }
 }
@@ -258,6 +267,8 @@ impl<V: Encoded> Default for Table<V> {
 /// Size from which a table is replaced, in bytes. Enough for about 200,000 flows. While they are in
 /// a layer, their messages count but take no further memory.
 const BYTES_MAX: usize = 96 << 20;
+/// Age from which a table is replaced. That costs one more decoding of the layers.
+pub(super) const LIFETIME: Duration = Duration::from_secs(600);
 /// Bytes for an entry in a hash table.
 const SLOT: usize = 64;
 /// Bytes for a layer's shards and bits.

@@ -11,6 +11,7 @@
 //! take more than [`STALE_MAX`] bytes.
 
 use std::borrow::Borrow;
+use std::time::Instant;
 
 use openflow_rs::internal::{Listed, Listing};
 use openflow_rs::{EncodedKey, Flow, FlowDesc, Group, MultipartReply, Part};
@@ -138,13 +139,13 @@ impl Reading {
         (xid, listing): (u32, &Listing<'_>),
         (flows, groups, _): Ledgers<'_>,
         connections: &mut Connections,
-        known: &KnownEntries,
+        (known, now): (&KnownEntries, Instant),
     ) {
         if listing.has_flows && self.flows.has(xid) {
             let mut seen = self
                 .seen_flows
                 .take()
-                .unwrap_or_else(|| known.flows.begin());
+                .unwrap_or_else(|| known.flows.begin(now));
             self.recognize(listing, (flows, &mut seen), |reading, listed, flows| {
                 let entry = reading.valid(listed.flow())?;
                 reading.found_flow(entry, flows, connections)
@@ -156,7 +157,7 @@ impl Reading {
             let mut seen = self
                 .seen_groups
                 .take()
-                .unwrap_or_else(|| known.groups.begin());
+                .unwrap_or_else(|| known.groups.begin(now));
             self.recognize(listing, (groups, &mut seen), |reading, listed, groups| {
                 let entry = reading.valid(listed.group())?;
                 reading.found_group(entry, groups, connections)

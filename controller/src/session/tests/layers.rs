@@ -272,6 +272,25 @@ fn a_session_keeps_no_reference_to_the_flows_of_its_layers() {
 }
 
 #[test]
+fn a_later_read_frees_the_flows_that_have_left_their_layer() {
+    let (mut switch, mut desired) = (Switch::new(), Desired::of_one_layer(20));
+    switch.deliver(desired.deliver().0);
+    switch.answer(usize::MAX);
+    switch.reconnect();
+    switch.answer(usize::MAX);
+    let removed = desired.entries[0].get(flow(3, 0).key()).map(Arc::downgrade);
+    let removed = removed.expect("the layer has it");
+    desired.set(3, (None, [None, None], false));
+    switch.deliver(desired.deliver().0);
+    switch.answer(usize::MAX);
+    assert!(removed.strong_count() > 0, "the first read has kept it");
+    switch.peer.now += known::LIFETIME;
+    switch.reconnect();
+    switch.answer(usize::MAX);
+    assert_eq!((removed.strong_count(), switch.table.len()), (0, 19));
+}
+
+#[test]
 fn a_read_visits_only_the_flows_of_a_layer_that_differ_and_repairs_them() {
     let visits_among = |count: u8| {
         let (mut switch, mut desired) = (Switch::new(), Desired::of_one_layer(count));
