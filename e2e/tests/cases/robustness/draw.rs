@@ -21,10 +21,10 @@ pub(super) fn history(seed: u64) -> History {
 }
 
 /// Returns a history with all features that one cluster can have. Its pods have names that no other
-/// seed gives, but the same few owners. Its controller is never killed.
-pub(super) fn with_everything(seed: u64) -> History {
+/// `series` gives, but the same few owners. Its controller is never killed.
+pub(super) fn with_everything(seed: u64, series: u64) -> History {
     let mut draw = Draw::new(seed);
-    draw.series = Some(seed);
+    draw.series = Some(series);
     let settings = [Feature::DualStack, Feature::Geneve];
     let settings = Features(settings.into_iter().chain(Feature::OPTIONS).collect());
     let mut history = draw.history(settings, Feature::of_objects());

@@ -1,8 +1,11 @@
 //! The soak: histories with all features follow each other on one cluster, with one controller.
 //!
 //! After each history all objects are removed. At the end, the cluster must use what it has used
-//! before the first one. The controller's memory is compared with that after the first histories,
-//! because its first use of each feature takes some.
+//! before the first one.
+//!
+//! The controller's record keeps each kind of connection, and its tables keep the size of the largest
+//! history. So the histories repeat in *rounds*, with new pods, and memory is compared with that
+//! after the first round.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,7 +24,7 @@ use crate::cases::programs::Role;
 pub(crate) async fn an_hour_of_changes_and_faults_leaves_nothing_behind() -> Result<()> {
     let first = number(SEED).unwrap_or_else(|| rand::random::<u32>().into());
     let end = Instant::now() + Duration::from_secs(seconds());
-    let settings = draw::with_everything(first).settings;
+    let settings = draw::with_everything(first, 0).settings;
     let played = play::with_player(&settings, async |player| {
         for node in player.lab.fabric.nodes() {
             set_udp_timeouts(node, UDP_SECONDS)?;
@@ -29,19 +32,19 @@ pub(crate) async fn an_hour_of_changes_and_faults_leaves_nothing_behind() -> Res
         player.clear().await?;
         let (before, mut memory) = (Usage::of(player.lab).await?, Vec::new());
         tell(&format!("{SEED}={first}; at the start: {before}"));
-        for seed in first.. {
-            let history = draw::with_everything(seed);
+        for (seed, series) in (first..).take(ROUND).cycle().zip(0..) {
+            let history = draw::with_everything(seed, series);
             player.play(&history).await?;
             player.clear().await?;
             let (kib, usage) = (anonymous_kib(player.lab)?, Usage::of(player.lab).await?);
             tell(&format!("after seed {seed}: {kib} KiB, {usage}"));
             memory.push(kib);
-            if memory.len() > WARM && Instant::now() > end {
+            if memory.len() > ROUND && Instant::now() > end {
                 break;
             }
         }
         await_usage(player.lab, &before).await?;
-        let (warm, last) = (memory[WARM - 1], anonymous_kib(player.lab)?);
+        let (warm, last) = (memory[ROUND - 1], anonymous_kib(player.lab)?);
         ensure!(
             last <= warm + warm / 10,
             "the controller's memory has grown to {last} KiB: {memory:?}"
@@ -156,8 +159,8 @@ fn anonymous_kib(lab: &Lab) -> Result<usize> {
 
 /// The kernel's own timeouts, which a lab extends.
 const UDP_SECONDS: [u32; 2] = [30, 120];
-/// Number of histories after which the controller has used each feature.
-const WARM: usize = 2;
+/// Number of different histories.
+const ROUND: usize = 4;
 /// Longer than the kernel's timeout for a TCP connection with an unacknowledged packet.
 const EXPIRY: Duration = Duration::from_secs(330);
 const POLL: Duration = Duration::from_secs(5);
