@@ -3,9 +3,9 @@
 //! After each history all objects are removed. At the end, the cluster must use what it has used
 //! before the first one.
 //!
-//! The controller's record keeps each kind of connection, and its tables keep the size of the largest
-//! history. So the histories repeat in *rounds*, with new pods, and memory is compared with that
-//! after the first round.
+//! The controller's record keeps each kind of connection, and its tables keep the size of the
+//! largest history. So the histories repeat in *rounds*, with new pods, and memory is compared with
+//! that after the first round.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
