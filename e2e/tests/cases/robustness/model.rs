@@ -126,6 +126,7 @@ impl<'a> Model<'a> {
         let mut resolved = policies.clone();
         resolved.iter_mut().for_each(resolve);
         let mut unfiltered = policies.clone();
+        unfiltered.retain(|it| !is_baseline(it));
         unfiltered.iter_mut().for_each(close_filters);
         let spec = json!({"endpointSelector": {}, "ingress": [{}], "egress": [{}]});
         unfiltered.push(json!({"kind": "CiliumClusterwideNetworkPolicy", "spec": spec}));
@@ -435,6 +436,11 @@ impl<'a> Model<'a> {
         let of_pod = self.state.pods.get(name).map(|it| it.node);
         of_pod.or_else(|| NODES.into_iter().find(|it| host(*it) == name))
     }
+}
+
+/// Returns whether a policy comes after HTTP rules, so that it never sees their connections.
+fn is_baseline(policy: &Value) -> bool {
+    policy["kind"] == "BaselineAdminNetworkPolicy" || policy["spec"]["tier"] == "Baseline"
 }
 
 /// Gives each HTTP rule a port that no probe has.
