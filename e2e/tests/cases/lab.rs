@@ -15,6 +15,7 @@ use futures::future::try_join;
 use weft_cni::netns::Netns;
 use weft_e2e::{
     audit::{self, Auditor},
+    internal::Strongswan,
     steady::Steady,
 };
 use weft_fabric::{
@@ -425,6 +426,9 @@ impl Lab {
                 node.name(),
                 warnings(&node.logs())
             );
+            if let Ok(log) = fs::read_to_string(Strongswan::log_of(node)) {
+                text += &format!("=== {} strongSwan\n{log}", node.name());
+            }
         }
         text += &format!("=== weft\n{}\n===", self.weft_log());
         // A summary of failures has only the last lines, so the cause of an abort comes here again.
