@@ -2,13 +2,14 @@
 //!
 //! The userspace datapath cannot encrypt. One case shows that no plain packet leaves there either.
 
-use std::{fs, path::Path, process::Command, sync::Arc};
+use std::{path::Path, process::Command, sync::Arc};
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use weft_e2e::internal::Strongswan;
 use weft_fabric::{
     fabric::FabricConfig,
+    internal::set_silent,
     management::set_ssl,
     node::Node,
     pod::Pod,
@@ -277,8 +278,33 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
     .await
 }
 
-/// Runs a command of `swanctl` on the associations of both connections, and fails if neither has
-/// one. The node that began has it under the name `weft6`, also for IPv4.
+pub(super) async fn a_negotiation_goes_on_until_a_silent_node_returns() -> Result<()> {
+    with_pods(async |lab, a, b| {
+        let daemons = Strongswan::on_all(&lab.fabric).await?;
+        switch(lab, true).await?;
+        ensure!(send(lab, a, b).await? == [false, true], "with encryption");
+        set_silent(&lab.fabric, "n2", true)?;
+        // The association ends, and then the first attempt at a new one.
+        for sign in ["giving up", "peer not responding"] {
+            eventually(async || {
+                send_token(a, b).await?;
+                send_token(b, a).await?;
+                ensure!(daemons.iter().all(|it| it.count(sign) > 0), "no {sign}");
+                Ok(())
+            })
+            .await?;
+        }
+        // The kernel would make its next request only 30 s after the last one.
+        let requests = || Vec::from_iter(daemons.iter().map(|it| it.count("creating acquire job")));
+        let before = requests();
+        set_silent(&lab.fabric, "n2", false)?;
+        await_reach(a, b).await?;
+        ensure!(requests() == before, "the tunnel has waited for the kernel");
+        Ok(())
+    })
+    .await
+}
+
 pub(super) async fn a_replaced_ca_ends_the_tunnels_with_the_old_one() -> Result<()> {
     with_pods(async |lab, a, b| {
         let daemons = Strongswan::on_all(&lab.fabric).await?;
@@ -300,6 +326,8 @@ pub(super) async fn a_replaced_ca_ends_the_tunnels_with_the_old_one() -> Result<
     .await
 }
 
+/// Runs a command of `swanctl` on the associations of both connections, and fails if neither has
+/// one. The node that began has it under the name `weft6`, also for IPv4.
 async fn on_associations(daemon: &Strongswan, command: &str) -> Result<()> {
     let first = daemon.swanctl(&format!("{command} --ike weft")).await;
     first.or(daemon.swanctl(&format!("{command} --ike weft6")).await)
@@ -357,13 +385,7 @@ async fn with_pods_in(
     lab::run_with(config, &pods(), async |lab| {
         expect_warnings(lab);
         let [a, b] = lab.pods(PODS).await?;
-        let outcome = case(lab, &a, &b).await;
-        let logs = lab
-            .fabric
-            .nodes()
-            .iter()
-            .map(|it| fs::read_to_string(Strongswan::log_of(it)));
-        outcome.with_context(|| Vec::from_iter(logs.flatten()).join("=== next charon\n"))
+        case(lab, &a, &b).await
     })
     .await
 }

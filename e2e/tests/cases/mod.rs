@@ -282,6 +282,7 @@ cases! {
     encryption::encryption_is_switched_on_and_off_without_loss.kernel_only(IPSEC).more_seconds(180),
     encryption::a_node_without_strongswan_or_its_own_certificate_sends_no_plain_packet.kernel_only(IPSEC).more_seconds(180),
     encryption::encrypted_tunnels_survive_simultaneous_starts_and_new_certificates.kernel_only(IPSEC).more_seconds(180),
+    encryption::a_negotiation_goes_on_until_a_silent_node_returns.kernel_only(IPSEC).more_seconds(180),
     encryption::a_replaced_ca_ends_the_tunnels_with_the_old_one.kernel_only(IPSEC).more_seconds(180),
     encryption::a_third_node_joins_while_two_keep_their_encrypted_tunnels.kernel_only(IPSEC).more_seconds(180),
     encryption::tunnels_over_ipv6_are_encrypted_too.kernel_only(IPSEC).more_seconds(180),

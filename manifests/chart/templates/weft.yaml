@@ -2152,6 +2152,8 @@ data:
             mobike = no
             proposals = aes128gcm16-prfsha256-ecp256
             dpd_delay = 10s
+            # These attempts last 28 s. The kernel asks for a new negotiation only after 30 s.
+            keyingtries = 4
             local {
                 auth = pubkey
                 certs = node.pem
