@@ -262,6 +262,8 @@ async fn suggestions_and_previews_use_the_record() -> Result<String> {
 /// Returns whether a frame with this text has reached a pod. An allowed request of `client` follows
 /// it, and shows that it would have arrived by now.
 async fn has_seen(tap: &mut Tap, client: &Pod, pod: &Pod, text: &[u8]) -> Result<bool> {
+    // With a cached flow, the request would overtake a frame that waits for `ovs-vswitchd`.
+    super::lab::flush_datapath(&pod.node).await?;
     let last = super::lab::token();
     let socket = client
         .netns()
