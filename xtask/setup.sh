@@ -47,7 +47,17 @@ rust_needed=$(sed -n 's/^rust-version = "\([0-9]*\.[0-9]*\).*"$/\1/p' Cargo.toml
 
 cargo_is_new_enough() {
     found=$(cargo --version 2>/dev/null | sed -n 's/^cargo \([0-9]*\.[0-9]*\).*/\1/p')
-    [ -n "$found" ] && [ "$(printf '%s\n%s\n' "$rust_needed" "$found" | sort -V | head -n 1)" = "$rust_needed" ]
+    is_at_least "$rust_needed" "$found"
+}
+
+# is_at_least NEEDED FOUND
+is_at_least() {
+    [ -n "$2" ] && [ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" = "$1" ]
+}
+
+need_go() {
+    is_at_least 1.27 "$(go env GOVERSION 2>/dev/null | sed 's/^go//')" ||
+        die "this needs Go 1.27 or newer in the PATH, see https://go.dev/dl"
 }
 
 install_packages() {
@@ -138,7 +148,7 @@ install_conformance() {
     version=v1.35.4
     folder=${XDG_CACHE_HOME:-$HOME/.cache}/weft/conformance-$version
     PATH="$PATH:$folder"
-    command -v go >/dev/null 2>&1 || die "go is missing: install Go 1.26 or newer, see https://go.dev/dl"
+    need_go
     command -v e2e.test >/dev/null 2>&1 && command -v ginkgo >/dev/null 2>&1 && return
     say "building e2e.test and ginkgo into $folder"
     mkdir -p "$folder"
@@ -160,7 +170,7 @@ install_flannel() {
     folder=${XDG_CACHE_HOME:-$HOME/.cache}/weft/flannel-v0.28.10
     PATH="$PATH:$folder"
     [ ! -x "$folder/flanneld" ] || return 0
-    command -v go >/dev/null 2>&1 || die "go is missing: install Go 1.26 or newer, see https://go.dev/dl"
+    need_go
     say "building Flannel into $folder"
     module=github.com/flannel-io/flannel@${folder##*-}
     mkdir -p "$folder"
@@ -181,8 +191,10 @@ install_neutron() {
     requirements=e2e/tests/neutron/requirements.txt
     cmp -s $requirements "$WEFT_NEUTRON/requirements.txt" && return
     say "installing Neutron from PyPI into $WEFT_NEUTRON"
-    /usr/bin/python3 -m venv --clear "$WEFT_NEUTRON" >&2 && "$WEFT_NEUTRON/bin/pip" install -q -r $requirements >&2 ||
-        die "pip could not install Neutron, which needs Python 3.11 or newer; see the messages above"
+    is_at_least 3.15 "$(python3 --version 2>/dev/null | sed 's/^Python //')" ||
+        die "this needs Python 3.15 or newer in the PATH, see https://www.python.org/downloads"
+    python3 -m venv --clear "$WEFT_NEUTRON" >&2 && "$WEFT_NEUTRON/bin/pip" install -q -r $requirements >&2 ||
+        die "pip could not install Neutron; see the messages above"
     cp $requirements "$WEFT_NEUTRON"
 }
 
@@ -240,7 +252,7 @@ case $jobs in *" browser "*)
     ;;
 esac
 case $jobs in *" neutron "*)
-    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
+    python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
     want haproxy haproxy
     want curl curl
     ;;
@@ -256,8 +268,9 @@ case $jobs in *" fuzz "*)
 esac
 case $jobs in *" servers "*)
     want nginx nginx
-    want go golang-go
-    want node nodejs
+    need_go
+    is_at_least 26 "$(node --version 2>/dev/null | sed 's/^v//')" ||
+        die "this needs Node.js 26 or newer in the PATH, see https://nodejs.org"
     want haproxy haproxy
     want h2load nghttp2-client
     ;;

@@ -1,4 +1,4 @@
-// Logs each request that it serves, in the format that main.rs describes. Needs Go 1.24.
+// Logs each request that it serves, in the format that main.rs describes. Needs Go 1.27.
 package main
 
 import (

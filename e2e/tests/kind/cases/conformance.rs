@@ -204,7 +204,7 @@ fn fetch() -> Result<PathBuf> {
     let output = Command::new("go")
         .args(["mod", "download", "-json", &module])
         .output()
-        .context("this suite needs Go 1.26 or newer in the PATH")?;
+        .context("this suite needs Go 1.27 or newer in the PATH")?;
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     let fetched = answer["Dir"]
         .as_str()
