@@ -4,7 +4,6 @@
 //! it repeats a real watcher's packet from each of their addresses. The gateway keeps no state for
 //! a watcher, and cannot tell the difference. Must run in a sandbox.
 
-use std::convert::Infallible;
 use std::io::IoSlice;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::AsRawFd;
@@ -121,7 +120,7 @@ impl Played {
     }
 
     /// Sends the packets of this many watchers, spread evenly over the interval.
-    async fn send(&self, count: u32, sent: &AtomicU32) -> Result<Infallible> {
+    async fn send(&self, count: u32, sent: &AtomicU32) -> Result<!> {
         let mut ticks = tokio::time::interval(INTERVAL / count);
         loop {
             ticks.tick().await;
@@ -129,7 +128,7 @@ impl Played {
         }
     }
 
-    async fn receive(&self, returned: &AtomicU32) -> Result<Infallible> {
+    async fn receive(&self, returned: &AtomicU32) -> Result<!> {
         loop {
             self.socket.recv(&mut [0]).await?;
             returned.fetch_add(1, Ordering::Relaxed);

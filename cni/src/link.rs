@@ -7,6 +7,7 @@
 mod alias;
 mod detour;
 mod diverted;
+mod dump;
 mod filter;
 mod marked;
 mod route;
@@ -21,19 +22,21 @@ use std::{
 use futures::TryStreamExt;
 use ipnet::IpNet;
 use rtnetlink::{
-    AddressMessageBuilder, Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth,
-    RouteMessageBuilder, new_connection,
+    Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder,
+    new_connection,
+    packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload},
     packet_route::{
-        address::{AddressAttribute, AddressFlags, AddressMessage, AddressScope},
+        RouteNetlinkMessage,
+        address::{AddressAttribute, AddressFlags, AddressMessage},
         link::{InfoData, InfoVeth, LinkAttribute, LinkFlags, LinkMessage},
         route::{RouteFlags, RouteMessage},
     },
 };
-use tokio::task::JoinHandle;
+use tokio::task::AbortHandle;
 
 use crate::{
     Error,
-    error::{io_error, link_error, link_failed},
+    error::{link_error, link_failed},
     netns::Netns,
 };
 
@@ -100,7 +103,7 @@ pub struct Link {
 #[derive(Debug)]
 pub struct Links {
     handle: Handle,
-    task: JoinHandle<()>,
+    task: AbortHandle,
 }
 
 impl Drop for Links {
@@ -123,7 +126,7 @@ impl Links {
         let (connection, handle, _) = new_connection()?;
         Ok(Links {
             handle,
-            task: tokio::spawn(connection),
+            task: tokio::spawn(connection).abort_handle(),
         })
     }
 
@@ -138,8 +141,8 @@ impl Links {
 
     /// Returns the kernel's description of all interfaces.
     async fn messages(&self) -> Result<Vec<LinkMessage>, Error> {
-        let messages = self.handle.link().get().execute().try_collect().await;
-        messages.map_err(|error| link_error("listing", "*", error))
+        let messages = dump::whole(|| self.handle.link().dump().execute()).await;
+        messages.map_err(|error| link_failed("listing", "*", error))
     }
 
     /// Returns the interface of this name, if it exists.
@@ -153,11 +156,22 @@ impl Links {
     async fn message(&self, name: &str) -> Result<Option<LinkMessage>, Error> {
         // By name rather than from a list: a node has hundreds of interfaces, and every change
         // starts with a lookup.
-        let request = self.handle.link().get().match_name(name.to_owned());
-        match request.execute().try_next().await {
-            Ok(message) => Ok(message),
+        match self.look_up(name).await {
             Err(error) if is_no_device(&error) => Ok(None),
-            Err(error) => Err(link_error("lookup", name, error)),
+            found => found.map_err(|error| link_error("lookup", name, error)),
+        }
+    }
+
+    /// Also finds an interface by an alternative name, which the library's `match_name` does not.
+    async fn look_up(&self, name: &str) -> Result<Option<LinkMessage>, rtnetlink::Error> {
+        let question = LinkUnspec::new_with_name(name).build();
+        let mut request = NetlinkMessage::from(RouteNetlinkMessage::GetLink(question));
+        request.header.flags = NLM_F_REQUEST;
+        let reply = self.handle.request(request)?.try_next().await?;
+        match reply.map(|it| it.payload) {
+            Some(NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewLink(it))) => Ok(Some(it)),
+            Some(NetlinkPayload::Error(error)) => Err(rtnetlink::Error::NetlinkError(error)),
+            _ => Err(rtnetlink::Error::RequestFailed),
         }
     }
 
@@ -187,7 +201,7 @@ impl Links {
             .build();
         let message = LinkVeth::new(name, peer)
             .mtu(mtu)
-            .set_info_data(InfoData::Veth(InfoVeth::Peer(peer_message)))
+            .set_info_data(InfoData::Veth(vec![InfoVeth::Peer(peer_message)]))
             .build();
         self.create("creation of the veth pair", name, message)
             .await
@@ -231,7 +245,7 @@ impl Links {
         let Some(link) = self.find(name).await? else {
             return Ok(());
         };
-        match self.handle.link().del(link.index).execute().await {
+        match self.handle.link().del_ifindex(link.index).execute().await {
             Err(error) if !is_no_device(&error) => Err(link_error("removal", name, error)),
             _ => Ok(()),
         }
@@ -273,7 +287,7 @@ impl Links {
         if link.mac == Some(mac) {
             return Ok(());
         }
-        let message = LinkUnspec::new_with_index(link.index).address(mac.0.to_vec());
+        let message = LinkUnspec::new_with_ifindex(link.index).address(mac.0.to_vec());
         let action = format!("Ethernet address {mac}");
         self.change(&action, name, message.build()).await
     }
@@ -281,17 +295,15 @@ impl Links {
     /// Lets an interface receive all multicast, or only that of its groups. Returns whether that
     /// has changed it. Ignores a missing interface.
     pub(crate) async fn set_all_multicast(&self, name: &str, is_on: bool) -> Result<bool, Error> {
-        let flag = LinkFlags::Allmulti;
+        let flag = LinkFlags::AllMulti;
         let is_changed = |message: &LinkMessage| {
             Link::from_message(message).name == name && message.header.flags.contains(flag) != is_on
         };
         let Some(found) = self.messages().await?.into_iter().find(is_changed) else {
             return Ok(false);
         };
-        let mut message = LinkUnspec::new_with_index(found.header.index).build();
-        message.header.change_mask = flag;
-        message.header.flags.set(flag, is_on);
-        self.change("allmulticast", name, message).await?;
+        let message = LinkUnspec::new_with_ifindex(found.header.index).allmulticast(is_on);
+        self.change("allmulticast", name, message.build()).await?;
         Ok(true)
     }
 
@@ -302,7 +314,7 @@ impl Links {
         change: impl FnOnce(LinkMessageBuilder<LinkUnspec>) -> LinkMessageBuilder<LinkUnspec>,
     ) -> Result<(), Error> {
         let index = self.index(name).await?;
-        let message = change(LinkUnspec::new_with_index(index)).build();
+        let message = change(LinkUnspec::new_with_ifindex(index)).build();
         self.change(action, name, message).await
     }
 
@@ -317,9 +329,8 @@ impl Links {
     /// # Errors
     /// The kernel's error.
     pub async fn addresses(&self) -> Result<Vec<(u32, IpNet)>, Error> {
-        let messages = self.handle.address().get().execute().try_collect().await;
-        let messages: Vec<AddressMessage> =
-            messages.map_err(|error| link_error("list of addresses", "*", error))?;
+        let messages = dump::whole(|| self.handle.address().dump().execute()).await;
+        let messages = messages.map_err(|error| link_failed("list of addresses", "*", error))?;
         Ok(messages.iter().filter_map(own_address).collect())
     }
 
@@ -340,16 +351,13 @@ impl Links {
             self.delete_address(index, name, stale).await?;
         }
         for network in wanted {
-            let mut request = self
-                .handle
-                .address()
-                .add(index, network.addr(), network.prefix_len())
-                .replace();
+            let addresses = self.handle.address();
+            let mut request = addresses.replace_ip(index, network.addr(), network.prefix_len());
             if network.addr().is_ipv6() {
                 request
                     .message_mut()
                     .attributes
-                    .push(AddressAttribute::Flags(AddressFlags::Nodad));
+                    .push(AddressAttribute::Flags(AddressFlags::NoDad));
             }
             request
                 .execute()
@@ -360,20 +368,9 @@ impl Links {
     }
 
     async fn delete_address(&self, index: u32, name: &str, network: IpNet) -> Result<(), Error> {
-        let message = match network {
-            IpNet::V4(network) => AddressMessageBuilder::<std::net::Ipv4Addr>::new()
-                .index(index)
-                .address(network.addr(), network.prefix_len())
-                .build(),
-            IpNet::V6(network) => AddressMessageBuilder::<std::net::Ipv6Addr>::new()
-                .index(index)
-                .address(network.addr(), network.prefix_len())
-                .build(),
-        };
-        debug_assert_eq!(message.header.scope, AddressScope::Universe);
         self.handle
             .address()
-            .del(message)
+            .del_ip(index, network.addr(), network.prefix_len())
             .execute()
             .await
             .map_err(|error| link_error(format!("removal of address {network}"), name, error))
@@ -414,17 +411,17 @@ fn own_address(message: &AddressMessage) -> Option<(u32, IpNet)> {
 /// Returns a default route in the main table.
 fn default_route(interface: u32, gateway: IpAddr, reach: Reach) -> RouteMessage {
     let mut message = match gateway {
-        IpAddr::V4(gateway) => RouteMessageBuilder::<std::net::Ipv4Addr>::new()
+        IpAddr::V4(gateway) => RouteMessageBuilder::<std::net::Ipv4Addr>::new_static()
             .gateway(gateway)
             .output_interface(interface)
             .build(),
-        IpAddr::V6(gateway) => RouteMessageBuilder::<std::net::Ipv6Addr>::new()
+        IpAddr::V6(gateway) => RouteMessageBuilder::<std::net::Ipv6Addr>::new_static()
             .gateway(gateway)
             .output_interface(interface)
             .build(),
     };
     if reach == Reach::OnLink {
-        message.header.flags.insert(RouteFlags::Onlink);
+        message.header.flags.insert(RouteFlags::OnLink);
     }
     message
 }
@@ -480,7 +477,12 @@ pub fn set_ipv6_setting(interface: &str, setting: &str, value: &str) -> Result<(
 
 /// Returns whether the kernel reports that an interface does not exist.
 fn is_no_device(error: &rtnetlink::Error) -> bool {
-    io_error(error.clone()).raw_os_error() == Some(nix::libc::ENODEV)
+    has_code(error, nix::libc::ENODEV)
+}
+
+/// Returns whether the kernel has answered with this `errno`.
+fn has_code(error: &rtnetlink::Error, code: i32) -> bool {
+    matches!(error, rtnetlink::Error::NetlinkError(it) if it.to_io().raw_os_error() == Some(code))
 }
 
 /// Returns whether the kernel assigns such an address itself.

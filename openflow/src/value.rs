@@ -198,8 +198,8 @@ fn parse_ethernet(piece: Piece<'_>) -> Result<u128, TextError> {
     for digits in piece.text.split(':') {
         let is_byte =
             (1..=2).contains(&digits.len()) && digits.bytes().all(|c| c.is_ascii_hexdigit());
-        let byte = Some(digits)
-            .filter(|_| is_byte)
+        let byte = is_byte
+            .then_some(digits)
             .and_then(|digits| u128::from_str_radix(digits, 16).ok());
         value = (value << 8) | byte.ok_or_else(error)?;
         count = count.saturating_add(1);

@@ -362,13 +362,13 @@ impl<'a> Situations<'a> {
             let mut used = Vec::from_iter(route.receiver.into_iter().chain(pods));
             used.extend(any_host.map(|it| &it.main));
             // Packets from outside arrive at the receiver's node.
-            let client = Some(route.source).filter(|_| route.sender.port.is_none());
+            let client = route.sender.port.is_none().then_some(route.source);
             let from = match (client, used.first().and_then(|it| it.node_name())) {
                 (Some(_), Some(node)) => host_port(node),
                 _ => route.sender.name().to_owned(),
             };
             let is_own = route.sender.addresses[pair.family] == Some(route.source);
-            let client = client.or(Some(route.source).filter(|_| !is_own));
+            let client = client.or((!is_own).then_some(route.source));
             for interface in used.into_iter().chain([route.sender]) {
                 excerpt.add(interface, &ends.rules);
             }

@@ -265,19 +265,16 @@ pub mod rule {
     pub type Rule = Box<dyn Fn(&mut ColumnSchema)>;
 
     /// The column refers to rows of `table`. These rows exist as long as something refers to them.
-    #[must_use]
     pub fn strong(table: &'static str) -> Rule {
         Box::new(move |column| refer(&mut column.kind.key, table, RefType::Strong))
     }
 
     /// The column refers to rows of `table`. The reference is removed when its row is deleted.
-    #[must_use]
     pub fn weak(table: &'static str) -> Rule {
         Box::new(move |column| refer(&mut column.kind.key, table, RefType::Weak))
     }
 
     /// Like [`strong`], for the values of a map.
-    #[must_use]
     pub fn value_strong(table: &'static str) -> Rule {
         Box::new(move |column| {
             if let Some(value) = &mut column.kind.value {
@@ -287,7 +284,6 @@ pub mod rule {
     }
 
     /// The strings, or the keys of a map, must be among these.
-    #[must_use]
     pub fn one_of(strings: &'static [&'static str]) -> Rule {
         Box::new(move |column| {
             column.kind.key.allowed = Some(strings.iter().copied().collect());
@@ -295,19 +291,16 @@ pub mod rule {
     }
 
     /// The integers, or the keys of a map, must be from `min` to `max`.
-    #[must_use]
     pub fn range(min: i64, max: i64) -> Rule {
         Box::new(move |column| limit(&mut column.kind.key, min, Some(max)))
     }
 
     /// The integers must be at least `min`.
-    #[must_use]
     pub fn at_least(min: i64) -> Rule {
         Box::new(move |column| limit(&mut column.kind.key, min, None))
     }
 
     /// The values of a map must be from `min` to `max`.
-    #[must_use]
     pub fn value_range(min: i64, max: i64) -> Rule {
         Box::new(move |column| {
             if let Some(value) = &mut column.kind.value {
@@ -317,19 +310,16 @@ pub mod rule {
     }
 
     /// The strings must not have more than this many characters.
-    #[must_use]
     pub fn max_length(characters: u64) -> Rule {
         Box::new(move |column| column.kind.key.length_range.1 = Some(characters))
     }
 
     /// The set must have at least one element.
-    #[must_use]
     pub fn non_empty() -> Rule {
         Box::new(|column| column.kind.min = 1)
     }
 
     /// The column is not written to disk.
-    #[must_use]
     pub fn ephemeral() -> Rule {
         Box::new(|column| column.ephemeral = true)
     }

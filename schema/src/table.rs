@@ -213,19 +213,16 @@ pub mod property {
     pub type Property = Box<dyn Fn(&mut TableSchema)>;
 
     /// Rows exist even if no other row refers to them.
-    #[must_use]
     pub fn root() -> Property {
         Box::new(|table| table.is_root = true)
     }
 
     /// The table has at most this many rows.
-    #[must_use]
     pub fn max_rows(count: u64) -> Property {
         Box::new(move |table| table.max_rows = Some(count))
     }
 
     /// No two rows are equal in all of these columns.
-    #[must_use]
     pub fn index(columns: &'static [&'static str]) -> Property {
         Box::new(move |table| {
             table

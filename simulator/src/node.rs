@@ -184,6 +184,7 @@ impl Node {
 
 /// Returns the node's side of mutual TLS. A `weft_stream::Listener` has only one certificate.
 fn acceptor(own: &Issued, controllers_ca: &str) -> Result<TlsAcceptor> {
+    #[expect(deprecated, reason = "the same provider as weft's")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(controllers_ca.as_bytes())?)?;

@@ -327,6 +327,10 @@ pub async fn give_way(tls: Option<&TlsClient>) {
 /// Returns the algorithms, with AES-128 first as in Kubernetes. A start encrypts gigabytes of
 /// flows, and AES-256 takes 14 rounds for each block instead of 10.
 fn provider() -> CryptoProvider {
+    #[expect(
+        deprecated,
+        reason = "no post-quantum key exchange: docs/reference/limits.md"
+    )]
     let mut provider = rustls::crypto::ring::default_provider();
     let suites = &mut provider.cipher_suites;
     suites.sort_by_key(|it| it.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);

@@ -78,7 +78,9 @@ fn syn(from: Address, source: u16, mac: [u8; 6], ip: Ipv4Addr, port: u16) -> Vec
 /// RFC 1071, for an even number of bytes.
 fn checksum(bytes: &[u8]) -> [u8; 2] {
     let words = bytes
-        .chunks_exact(2)
+        .as_chunks::<2>()
+        .0
+        .iter()
         .map(|it| u16::from_be_bytes([it[0], it[1]]));
     let sum = words.fold(0_u16, |sum, word| {
         let (sum, carry) = sum.overflowing_add(word);

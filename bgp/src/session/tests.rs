@@ -296,7 +296,7 @@ proptest! {
             let prefix = IpNet::from(address(100 + number));
             let mut next_hops = Vec::from_iter(nodes.into_iter().map(address));
             let route = Route { next_hops: next_hops.clone(), communities: vec![community], ..Route::default() };
-            test.table.set(prefix, Some(route).filter(|_| !next_hops.is_empty()));
+            test.table.set(prefix, (!next_hops.is_empty()).then_some(route));
             next_hops.truncate(if has_add_path { 9 } else { 1 });
             wanted.insert(prefix, BTreeSet::from_iter(next_hops.into_iter().map(|it| (it, community))));
             if reads {

@@ -8,7 +8,6 @@
 
 mod access;
 
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 #[cfg(feature = "demo")]
 use std::path::PathBuf;
@@ -86,7 +85,7 @@ async fn converse(stream: TcpStream, access: &Access, controllers: &Source) {
     let user = access::user_of(&stream);
     let service = service_fn(|request: Request<_>| async move {
         let (request, _) = request.into_parts();
-        Ok::<_, Infallible>(respond(&request, access.admit(&request, user), controllers).await)
+        Ok::<_, !>(respond(&request, access.admit(&request, user), controllers).await)
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE);

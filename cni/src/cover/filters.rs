@@ -15,7 +15,7 @@ use std::{error, io};
 use aya::Ebpf;
 use aya::programs::tc::TcAttachType::{Egress, Ingress};
 use aya::programs::tc::{self, NlOptions, SchedClassifierLink};
-use aya::programs::tc::{TcAttachOptions, TcAttachType, TcHandle};
+use aya::programs::tc::{TcAttach, TcAttachType, TcHandle};
 use aya::programs::{Link as _, SchedClassifier};
 
 use super::programs;
@@ -75,7 +75,7 @@ impl Filters {
 
     pub(super) fn attach(&mut self) -> Result<(), Error> {
         // An interrupted attempt may have added both.
-        let _ = tc::qdisc_add_clsact(&self.free.name);
+        let _ = tc::qdisc_add_clsact(self.free.index);
         let _ = FROM_SWITCH.detach(&self.free);
         self.add(&FROM_SWITCH)?;
         DETOUR.iter().try_for_each(|it| self.add(it))
@@ -97,12 +97,13 @@ impl Filters {
                 .program_mut(own.program)
                 .ok_or("no such program")?;
             let program = <&mut SchedClassifier>::try_from(program)?;
-            let options = TcAttachOptions::Netlink(NlOptions {
+            let options = NlOptions {
                 priority: own.priority,
                 handle: own.handle(),
                 ..NlOptions::default()
-            });
-            let id = program.attach_with_options(&link.name, own.way, options)?;
+            };
+            let parent = own.way.into();
+            let id = program.attach(link.index, TcAttach::Netlink { parent, options })?;
             // Dropping the link would remove the filter.
             std::mem::forget(program.take_link(id)?);
             Ok(())
@@ -135,8 +136,8 @@ impl Own {
 
     fn detach(&self, link: &Link) -> Result<(), Error> {
         let detach = || -> Outcome<()> {
-            let (way, priority, handle) = (self.way, self.priority, self.handle());
-            Ok(SchedClassifierLink::attached(&link.name, way, priority, handle, None)?.detach()?)
+            let (way, priority, handle) = (self.way.into(), self.priority, self.handle());
+            Ok(SchedClassifierLink::attached(link.index, way, priority, handle, None)?.detach()?)
         };
         detach().map_err(failed("removal of a filter", link))
     }
@@ -181,7 +182,7 @@ pub(super) async fn remove(
 
 async fn reset(links: &Links, veth: &Link) -> Result<(), Error> {
     links.remove_filters(veth).await?;
-    let added = tc::qdisc_add_clsact(&veth.name).map_err(Into::into);
+    let added = tc::qdisc_add_clsact(veth.index).map_err(Into::into);
     added.map_err(failed("the queue clsact (module sch_ingress)", veth))
 }
 

@@ -23,11 +23,8 @@ impl Links {
 
     /// Sets the alias of an interface, at most [`ALIAS_MAX`] bytes. An empty text removes it.
     pub(crate) async fn set_alias(&self, name: &str, alias: &str) -> Result<(), Error> {
-        let alias = LinkAttribute::IfAlias(alias.to_owned());
-        self.set(name, "alias", |message| {
-            message.append_extra_attribute(alias)
-        })
-        .await
+        self.set(name, "alias", |message| message.alias(alias))
+            .await
     }
 }
 

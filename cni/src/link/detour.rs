@@ -98,11 +98,11 @@ impl Detour {
             rule.attributes.push(attribute);
             rule
         };
-        let mut rules = vec![skip_if(RuleAttribute::Iifname(through.into()))];
+        let mut rules = vec![skip_if(RuleAttribute::IifName(through.into()))];
         for own in self.own.iter().copied().map(IpNet::from).filter(fits) {
             let mut rule = skip_if(RuleAttribute::Source(own.addr()));
             rule.header.src_len = own.prefix_len();
-            rule.attributes.push(RuleAttribute::Iifname("lo".into()));
+            rule.attributes.push(RuleAttribute::IifName("lo".into()));
             rules.push(rule);
         }
         for part in self.except.iter().copied().filter(fits) {

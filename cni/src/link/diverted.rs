@@ -15,6 +15,7 @@
 
 use std::io;
 
+use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST};
 use rtnetlink::packet_route::{route::RouteProtocol, rule::RuleAttribute};
 
 use super::{
@@ -41,7 +42,7 @@ impl Links {
         for route in routes {
             let mut message = write(route, index);
             message.header.table = marked.table;
-            let added = self.handle.route().add(message).replace().execute();
+            let added = self.handle.route().replace(message).execute();
             added.await.map_err(failed)?;
         }
         for stale in self.static_routes(index, marked.table).await? {
@@ -84,9 +85,9 @@ impl Links {
             RuleAttribute::Priority(marked.priority),
             RuleAttribute::Protocol(RouteProtocol::Kernel),
         ];
-        // For rules, `replace` only permits a duplicate.
-        let mut copy = self.handle.rule().add().replace();
-        *copy.message_mut() = local.clone();
+        // Without `NLM_F_EXCL`, the kernel permits a duplicate.
+        let copy = self.handle.rule().add(local.clone());
+        let copy = copy.set_flags(NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE);
         copy.execute().await.map_err(io_error)?;
         // The kernel removes the first of two equal rules.
         let removed = self.handle.rule().del(local).execute();

@@ -1,6 +1,7 @@
 //! The `tc` filters that see the frames of an interface before its queue, or as it receives them.
 
-use futures::TryStreamExt;
+use nix::libc::{EINVAL, ENOENT};
+use rtnetlink::TcMessageBuilder;
 use rtnetlink::packet_route::{
     link::{InfoKind, LinkAttribute, LinkInfo, LinkMessage},
     tc::{
@@ -9,8 +10,11 @@ use rtnetlink::packet_route::{
     },
 };
 
-use super::{Link, Links};
-use crate::{Error, error::link_error};
+use super::{Link, Links, dump, has_code};
+use crate::{
+    Error,
+    error::{io_error, link_error, link_failed},
+};
 
 /// A filter.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,14 +29,13 @@ pub(crate) enum Filter {
 impl Links {
     /// Returns the filters of both directions.
     pub(crate) async fn filters(&self, link: &Link) -> Result<Vec<Filter>, Error> {
-        let failed = |error| link_error("list of filters", &link.name, error);
-        let mut all: Vec<TcMessage> = Vec::new();
-        let filters = || self.handle.traffic_filter(link.index.cast_signed()).get();
-        for request in [filters().ingress(), filters().egress()] {
+        let failed = |error| link_failed("list of filters", &link.name, error);
+        let filters = self.handle.traffic_filter().dump().dev(link.index);
+        let filters = filters.map_err(io_error).map_err(failed)?;
+        let mut all = Vec::new();
+        for request in [filters.clone().parent_ingress(), filters.parent_egress()] {
             all.extend(
-                request
-                    .execute()
-                    .try_collect::<Vec<_>>()
+                dump::whole(|| request.clone().execute())
                     .await
                     .map_err(failed)?,
             );
@@ -45,25 +48,22 @@ impl Links {
 
     /// Removes the queue `ingress` or `clsact` with all its filters, if there is one.
     pub(crate) async fn remove_filters(&self, link: &Link) -> Result<(), Error> {
-        let mut request = self.handle.qdisc().del(link.index.cast_signed());
-        request.message_mut().header.parent = TcHandle::INGRESS;
-        let is_absent = |error: &rtnetlink::Error| {
-            let code = crate::error::io_error(error.clone()).raw_os_error();
-            // After an earlier removal, the kernel finds a queue that cannot be removed.
-            matches!(code, Some(nix::libc::ENOENT | nix::libc::EINVAL))
-        };
-        match request.execute().await {
-            Err(error) if !is_absent(&error) => {
-                Err(link_error("removal of filters", &link.name, error))
-            }
+        let failed = |error| link_error("removal of filters", &link.name, error);
+        let queue = TcMessageBuilder::with_dev(link.index).map_err(failed)?;
+        let queue = queue.parent(TcHandle::INGRESS.into()).build();
+        // After an earlier removal, the kernel finds a queue that cannot be removed.
+        let is_absent = |error: &_| has_code(error, ENOENT) || has_code(error, EINVAL);
+        match self.handle.qdisc().del(queue).execute().await {
+            Err(error) if !is_absent(&error) => Err(failed(error)),
             _ => Ok(()),
         }
     }
 
     pub(crate) async fn add_ingress_queue(&self, link: &Link) -> Result<(), Error> {
-        let request = self.handle.qdisc().add(link.index.cast_signed()).ingress();
-        (request.execute().await)
-            .map_err(|error| link_error("the queue ingress", &link.name, error))
+        let failed = |error| link_error("the queue ingress", &link.name, error);
+        let queue = TcMessageBuilder::with_dev(link.index).map_err(failed)?;
+        let request = self.handle.qdisc().add(queue.ingress_qdisc().build());
+        request.execute().await.map_err(failed)
     }
 
     /// Adds a filter that sends all received frames to the interface with the index `to`.
@@ -74,17 +74,14 @@ impl Links {
         to: u32,
     ) -> Result<(), Error> {
         let failed = |error| link_error("redirection", &link.name, error);
-        let request = self.handle.traffic_filter(link.index.cast_signed()).add();
-        let request = request
-            .ingress()
-            .priority(priority)
-            .protocol(ALL_PROTOCOLS.to_be());
-        request
-            .redirect(to)
+        let filter = TcMessageBuilder::with_dev(link.index)
             .map_err(failed)?
-            .execute()
-            .await
-            .map_err(failed)
+            .parent_ingress()
+            .priority(priority)
+            .protocol(ALL_PROTOCOLS)
+            .redirect(to);
+        let request = self.handle.traffic_filter().add(filter.build());
+        request.execute().await.map_err(failed)
     }
 
     /// Returns whether the interface with this index only queues frames for another.
@@ -125,7 +122,7 @@ impl Filter {
                     _ => &[],
                 });
                 options.find_map(|it| match it {
-                    TcActionOption::Mirror(TcActionMirrorOption::Parms(it)) => {
+                    TcActionOption::Mirror(TcActionMirrorOption::Params(it)) => {
                         Some(Filter::Redirection(it.ifindex))
                     }
                     _ => None,

@@ -7,15 +7,14 @@
 
 use std::{io, net::IpAddr};
 
-use futures::TryStreamExt;
-use rtnetlink::IpVersion;
+use rtnetlink::NeighbourMessageBuilder;
 use rtnetlink::packet_route::{
     AddressFamily,
     route::RouteProtocol,
     rule::{RuleAction, RuleAttribute, RuleMessage},
 };
 
-use super::{Links, Mac, Reach, default_route};
+use super::{Links, Mac, Reach, default_route, dump};
 use crate::{
     Error,
     error::{io_error, link_error, link_failed},
@@ -46,12 +45,15 @@ impl Links {
     ) -> Result<(), Error> {
         let index = self.index(name).await?;
         let failed = |error| link_error(format!("route through {gateway}"), name, error);
-        let neighbour = self.handle.neighbours().add(index, gateway);
-        let neighbour = neighbour.link_layer_address(&mac.0).replace();
+        let neighbour = NeighbourMessageBuilder::new()
+            .ifindex(index)
+            .destination(gateway)
+            .link_layer_address(&mac.0);
+        let neighbour = self.handle.neighbour().replace(neighbour.build());
         neighbour.execute().await.map_err(failed)?;
         let mut route = default_route(index, gateway, Reach::OnLink);
         route.header.table = marked.table;
-        let route = self.handle.route().add(route).replace();
+        let route = self.handle.route().replace(route);
         route.execute().await.map_err(failed)?;
         let added = self.add_rule(marked.rule(gateway.is_ipv4())).await;
         added.map_err(|error| failed_rule(marked, error))
@@ -59,8 +61,7 @@ impl Links {
 
     /// Adds a rule, unless it exists.
     pub(super) async fn add_rule(&self, rule: RuleMessage) -> io::Result<()> {
-        let mut request = self.handle.rule().add();
-        *request.message_mut() = rule;
+        let request = self.handle.rule().add(rule);
         match request.execute().await.map_err(io_error) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             added => added,
@@ -78,12 +79,14 @@ impl Links {
 
     /// Returns the rules of an address family, in the order of their evaluation.
     pub(super) async fn rules(&self, is_ipv4: bool) -> io::Result<Vec<RuleMessage>> {
-        let family = match is_ipv4 {
-            true => IpVersion::V4,
-            false => IpVersion::V6,
-        };
-        let rules = self.handle.rule().get(family).execute().try_collect();
-        rules.await.map_err(io_error)
+        dump::whole(|| {
+            self.handle
+                .rule()
+                .dump()
+                .match_family(family(is_ipv4))
+                .execute()
+        })
+        .await
     }
 
     /// Removes the rules of [`Links::route_marked`].
@@ -103,7 +106,7 @@ impl Marked {
     /// Returns the rule for packets that the node itself sends.
     fn rule(self, is_ipv4: bool) -> RuleMessage {
         let mut rule = self.rule_for_all(is_ipv4);
-        let own = RuleAttribute::Iifname("lo".to_owned());
+        let own = RuleAttribute::IifName("lo".to_owned());
         rule.attributes.push(own);
         rule
     }
@@ -119,10 +122,7 @@ impl Marked {
 /// Returns a rule that selects a table for all packets of a family.
 pub(super) fn rule_to(table: u8, priority: u32, is_ipv4: bool) -> RuleMessage {
     let mut rule = RuleMessage::default();
-    rule.header.family = match is_ipv4 {
-        true => AddressFamily::Inet,
-        false => AddressFamily::Inet6,
-    };
+    rule.header.family = family(is_ipv4);
     rule.header.table = table;
     rule.header.action = RuleAction::ToTable;
     rule.attributes = vec![
@@ -131,6 +131,13 @@ pub(super) fn rule_to(table: u8, priority: u32, is_ipv4: bool) -> RuleMessage {
         RuleAttribute::Protocol(RouteProtocol::Kernel),
     ];
     rule
+}
+
+fn family(is_ipv4: bool) -> AddressFamily {
+    match is_ipv4 {
+        true => AddressFamily::Inet,
+        false => AddressFamily::Inet6,
+    }
 }
 
 /// Returns whether there is no such rule, or the kernel does not support its address family.

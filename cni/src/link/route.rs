@@ -8,13 +8,13 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
 };
 
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use ipnet::IpNet;
 use rtnetlink::{
     RouteMessageBuilder,
-    packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload},
+    packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST},
     packet_route::{
-        AddressFamily, RouteNetlinkMessage,
+        AddressFamily,
         route::{
             RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteProtocol,
             RouteScope,
@@ -22,8 +22,11 @@ use rtnetlink::{
     },
 };
 
-use super::Links;
-use crate::{Error, error::link_error};
+use super::{Links, dump};
+use crate::{
+    Error,
+    error::{link_error, link_failed},
+};
 
 /// A static route to a network, through a gateway that it declares a neighbour (`onlink`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +84,14 @@ impl Links {
         question.header.address_family = family;
         question.header.destination_prefix_length = IpNet::from(address).prefix_len();
         question.attributes.push(RouteAttribute::Destination(to));
-        let route = self.handle.route().get(question).execute().next().await?;
+        let route = self
+            .handle
+            .route()
+            .lookup(question)
+            .ok()?
+            .execute()
+            .next()
+            .await?;
         Some(entry(&route.ok()?)?.interface)
     }
 
@@ -121,15 +131,9 @@ impl Links {
 
     /// Adds a route before those with the same network and metric, as `ip route prepend` does.
     async fn prepend(&self, route: RouteMessage) -> Result<(), rtnetlink::Error> {
-        let mut request = NetlinkMessage::from(RouteNetlinkMessage::NewRoute(route));
-        request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE;
-        let mut replies = self.handle.clone().request(request)?;
-        while let Some(reply) = replies.next().await {
-            if let NetlinkPayload::Error(error) = reply.payload {
-                return Err(rtnetlink::Error::NetlinkError(error));
-            }
-        }
-        Ok(())
+        let request = self.handle.route().add(route);
+        let flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE;
+        request.set_flags(flags).execute().await
     }
 
     /// Adds static routes through an interface that is up, and replaces others to the same
@@ -161,7 +165,7 @@ impl Links {
         name: &str,
         route: RouteMessage,
     ) -> Result<(), Error> {
-        let added = self.handle.route().add(route).replace().execute().await;
+        let added = self.handle.route().replace(route).execute().await;
         added.map_err(|error| link_error(action, name, error))
     }
 
@@ -180,18 +184,10 @@ impl Links {
     }
 
     pub(super) async fn routes(&self) -> Result<Vec<RouteMessage>, Error> {
-        let queries = [
-            RouteMessageBuilder::<Ipv4Addr>::new().build(),
-            RouteMessageBuilder::<Ipv6Addr>::new().build(),
-        ];
         let mut routes = Vec::new();
-        for query in queries {
-            let all = self.handle.route().get(query).execute();
-            let all: Vec<RouteMessage> = all
-                .try_collect()
-                .await
-                .map_err(|error| link_error("list of routes", "*", error))?;
-            routes.extend(all);
+        for family in [AddressFamily::Inet, AddressFamily::Inet6] {
+            let all = dump::whole(|| self.handle.route().dump().match_family(family).execute());
+            routes.extend((all.await).map_err(|error| link_failed("list of routes", "*", error))?);
         }
         Ok(routes)
     }
@@ -220,13 +216,13 @@ pub(super) fn network(message: &RouteMessage) -> Option<IpNet> {
 
 /// Returns a route of the main table without a next hop.
 pub(super) fn to_network(to: IpNet) -> RouteMessage {
-    destined_to(to).map_or_else(RouteMessage::default, RouteMessageBuilder::build)
+    destined_to(to).build()
 }
 
-/// Starts a route to a network. Never `None`, because an `IpNet` has a valid prefix length.
-fn destined_to(to: IpNet) -> Option<RouteMessageBuilder<IpAddr>> {
-    let builder = RouteMessageBuilder::<IpAddr>::new();
-    builder.destination_prefix(to.addr(), to.prefix_len()).ok()
+/// Starts a static route to a network.
+fn destined_to(to: IpNet) -> RouteMessageBuilder<IpAddr> {
+    let builder = RouteMessageBuilder::<IpAddr>::new_static();
+    builder.destination_prefix(to.addr(), to.prefix_len())
 }
 
 /// Returns the metric for a new IPv6 route: the default, or the next lower one that the network
@@ -281,17 +277,18 @@ fn address(address: &RouteAddress) -> Option<IpAddr> {
 pub(super) fn read(message: &RouteMessage) -> Option<Route> {
     let attributes = Attributes::of(message);
     let (to, via, source) = (network(message)?, attributes.gateway?, attributes.source?);
-    let is_on_link = message.header.flags.contains(RouteFlags::Onlink);
+    let is_on_link = message.header.flags.contains(RouteFlags::OnLink);
     is_on_link.then_some(Route { to, via, source })
 }
 
 pub(super) fn write(route: &Route, index: u32) -> RouteMessage {
-    let to = destined_to(route.to).and_then(|it| it.gateway(route.via).ok());
-    match to.and_then(|it| it.pref_source(route.source).ok()) {
-        Some(builder) if route.via.is_ipv4() == route.source.is_ipv4() => {
-            builder.output_interface(index).onlink().build()
-        }
-        // The families differ. The kernel refuses this message with an error.
-        _ => RouteMessage::default(),
+    let is_ipv4 = route.to.addr().is_ipv4();
+    if route.via.is_ipv4() != is_ipv4 || route.source.is_ipv4() != is_ipv4 {
+        // The kernel refuses this message with an error.
+        return RouteMessage::default();
     }
+    let builder = destined_to(route.to)
+        .gateway(route.via)
+        .pref_source(route.source);
+    builder.output_interface(index).onlink().build()
 }

@@ -15,6 +15,8 @@ use weft_fabric::{
     patience::scaled,
 };
 
+use super::lab::sh;
+
 const ANSWER: [&str; 5] = [
     "external_ids:weft-mac=\"0a:58:0a:80:00:09\"",
     "external_ids:weft-addresses=\"10.128.0.9/32 fd00::a80:9/128\"",
@@ -125,6 +127,37 @@ pub(super) fn run_ip(netns: &Netns, arguments: &[&str]) -> anyhow::Result<String
         String::from_utf8_lossy(&output.stderr)
     );
     Ok(String::from_utf8(output.stdout)?)
+}
+
+pub(super) async fn a_list_of_interfaces_is_whole_while_others_come_and_go() -> anyhow::Result<()> {
+    let netns = Netns::create("/run/netns/busy")?;
+    let add = "for i in $(seq 100); do echo link add stays$i type veth; done | ip -batch -";
+    sh(&netns, add)?;
+    let churn = "for i in $(seq 200); do ip link add comes$i type veth; done";
+    let mut shell = std::process::Command::new("sh");
+    let mut churn = netns.run(|| shell.args(["-ec", churn]).spawn())??;
+    let status = loop {
+        let all = links(&netns).await?;
+        let stayed = all.iter().filter(|it| it.name.starts_with("stays")).count();
+        ensure!(stayed == 100, "the list has {stayed} of 100 interfaces");
+        if let Some(status) = churn.try_wait()? {
+            break status;
+        }
+    };
+    ensure!(status.success(), "ip: {status}");
+    Ok(Netns::remove(netns.path())?)
+}
+
+pub(super) async fn an_interface_is_found_by_its_alternative_name() -> anyhow::Result<()> {
+    let netns = Netns::create("/run/netns/named")?;
+    sh(
+        &netns,
+        "ip link add eth0 type veth; ip link property add dev eth0 altname enp0s3",
+    )?;
+    let find = async || anyhow::Ok(Links::open()?.find("enp0s3").await?);
+    let found = netns.run_async(find).await??;
+    ensure!(found.is_some_and(|it| it.name == "eth0"));
+    Ok(Netns::remove(netns.path())?)
 }
 
 pub(super) async fn a_pod_is_configured_as_the_controller_answers_and_removed_without_a_trace()

@@ -125,6 +125,8 @@ cases! {
     harness::a_signal_reaches_the_worker_and_its_status_reaches_the_caller,
     attach::a_pod_is_configured_as_the_controller_answers_and_removed_without_a_trace,
     attach::a_repeated_attachment_repairs_what_is_missing,
+    attach::a_list_of_interfaces_is_whole_while_others_come_and_go,
+    attach::an_interface_is_found_by_its_alternative_name,
     attach::an_unanswered_attachment_fails_and_reverts_its_changes,
     attach::a_pod_can_be_detached_without_its_namespace_and_without_open_vswitch,
     cni::pods_added_by_a_runtime_have_their_networks_and_leave_nothing_behind,

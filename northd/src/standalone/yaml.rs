@@ -94,7 +94,7 @@ impl Document {
         // Ambiguous values arrive as text, because only their field decides about their type.
         options.strict_booleans = true;
         options.leading_zero_numbers_as_strings = true;
-        options.underscored_numbers_as_strings = true;
+        options.allow_numeric_underscores = false;
         options.non_finite_float_policy = serde_saphyr::NonFiniteFloatPolicy::AsString;
         let read = serde_saphyr::from_str_with_options::<Node>(&self.text, options);
         let node = read.map_err(|error| Fault {

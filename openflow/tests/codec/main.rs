@@ -44,7 +44,9 @@ fn flows() -> Vec<(&'static str, Vec<u8>)> {
 fn pairs(text: &'static str) -> Vec<(&'static str, Vec<u8>)> {
     let lines: Vec<&str> = text.lines().collect();
     lines
-        .chunks_exact(2)
+        .as_chunks::<2>()
+        .0
+        .iter()
         .map(|pair| (pair[0], bytes(pair[1])))
         .collect()
 }

@@ -12,8 +12,6 @@
 //!
 //! Invariant: during an upgrade, the replicas of both versions use the same Secret.
 
-use std::convert::Infallible;
-
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1 as core;
@@ -110,7 +108,7 @@ impl Storage {
     }
 
     /// Moves the Secret from the earlier place as soon as that is possible. Never returns.
-    pub(super) async fn take_over(&self) -> Infallible {
+    pub(super) async fn take_over(&self) -> ! {
         let mut has_failed = false;
         loop {
             match self.try_take_over().await {

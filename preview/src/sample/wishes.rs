@@ -49,7 +49,7 @@ impl Wishes {
             Resource::ClusterPolicy(it) => self.add_within(&it.spec),
             other => {
                 let body = other.cilium_policy().map_or(&Value::Null, |it| it.1);
-                self.add_cilium(Some(&own[..]).filter(|_| !namespace.is_empty()), body);
+                self.add_cilium((!namespace.is_empty()).then_some(&own[..]), body);
             }
         }
     }

@@ -5,7 +5,6 @@
 //!
 //! Must not: serve anything else.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -59,7 +58,7 @@ struct Scrapes {
 }
 
 impl Scrapes {
-    async fn respond(self: Arc<Self>, is_scrape: bool) -> Result<Response<String>, Infallible> {
+    async fn respond(self: Arc<Self>, is_scrape: bool) -> Result<Response<String>, !> {
         if !is_scrape {
             let mut response = Response::new("GET /metrics\n".to_owned());
             *response.status_mut() = StatusCode::NOT_FOUND;

@@ -4,7 +4,6 @@
 //! objects than the first one. The watch that follows the list reports these changes again.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +33,7 @@ pub(super) struct StandIn {
     _runtime: Runtime,
 }
 
-type Body = UnsyncBoxBody<Bytes, Infallible>;
+type Body = UnsyncBoxBody<Bytes, !>;
 
 /// The parameters of a request. An absent one is empty.
 struct Query(HashMap<String, String>);

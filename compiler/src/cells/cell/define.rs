@@ -112,10 +112,12 @@ macro_rules! define_cells {
                     }
                 }
 
+                #[allow(unreachable_code, reason = "a relation has no value")]
                 fn wrap(value: Self::Value) -> Value {
                     Value::$name(value)
                 }
 
+                #[allow(unreachable_code, reason = "a relation has no value")]
                 fn unwrap(value: Value) -> Option<Self::Value> {
                     match value {
                         Value::$name(value) => Some(value),
@@ -158,10 +160,10 @@ pub(super) fn as_type<T: Clone + 'static>(value: &impl Any) -> Option<T> {
 /// Type of a cell's value. A relation has none, because the engine keeps its members.
 macro_rules! value_of {
     (relation $member:ty) => {
-        Infallible
+        !
     };
     (sparse $member:ty) => {
-        Infallible
+        !
     };
     ($form:ident $value:ty) => {
         $value

@@ -41,8 +41,8 @@ pub(crate) fn the_chart_and_make_render_agree_on_every_profile(cluster: &Cluster
     let mut cases = Vec::from_iter(names.map(|name| format!("profile={name}")));
     ensure!(!cases.is_empty(), "the table has no profiles");
     cases.extend([OVERRIDES.join(" "), "mode=policy-only".to_owned()]);
-    // This test is in `deps` of cargo's folder, and `make e2e` has built xtask into that folder.
-    let xtask = std::env::current_exe()?.with_file_name("../xtask");
+    // `make e2e` has built xtask.
+    let xtask = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug/xtask");
     let into = folder().join("rendered");
     for values in cases {
         let mut render = program(&xtask);

@@ -87,7 +87,7 @@ struct OnDisk(Arc<Disk>);
 /// Takes one of the remaining failures; true if there was one.
 fn take(counter: &AtomicUsize) -> bool {
     counter
-        .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
+        .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
             left.checked_sub(1)
         })
         .is_ok()
