@@ -29,6 +29,9 @@ pub(super) fn build(modules: &[PathBuf]) -> Result<Vec<u8>> {
         // Programs name the loader by its standard path, which a distribution links to the file.
         if name.starts_with("ld-") {
             archive.file(&format!("lib64/{name}"), PROGRAM, &content)?;
+        } else if !library.starts_with("/usr/lib") {
+            // The guest has no `ld.so.cache`, so its loader searches only the standard folders.
+            archive.file(&format!("usr/lib/{name}"), PROGRAM, &content)?;
         }
     }
     archive.folder(&guest::MODULES_FOLDER[1..])?;
