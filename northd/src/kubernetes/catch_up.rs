@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Patch, PatchParams};
+use kube::api::{PartialObjectMeta, Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::sleep;
@@ -22,7 +22,7 @@ use super::revision;
 
 pub(super) struct CatchUp {
     /// The pods of this replica's namespace, and the name of its own.
-    pod: Option<(Api<Pod>, String)>,
+    pod: Option<(Api<PartialObjectMeta<Pod>>, String)>,
     /// The latest revision of a pod that the watch has reported.
     reached: i64,
     state: State,
@@ -95,7 +95,7 @@ impl CatchUp {
     }
 }
 
-async fn mark(pod: Option<(Api<Pod>, String)>) -> Option<i64> {
+async fn mark(pod: Option<(Api<PartialObjectMeta<Pod>>, String)>) -> Option<i64> {
     let (pods, name) = pod?;
     loop {
         let now = Timestamp::now().to_string();

@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::Error::BuildRequest;
-use kube::api::{GetParams, ListParams, Patch, PatchParams, Request};
+use kube::api::{GetParams, ListParams, PartialObjectMeta, Patch, PatchParams, Request};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -47,7 +47,7 @@ pub enum RemovalError {
 /// A controller still exists, or a request fails. An object that cannot be changed does not stop
 /// the others.
 pub async fn clean_up(client: &Client, namespace: &str) -> Result<(), RemovalError> {
-    let pods = Api::<Pod>::namespaced(client.clone(), namespace);
+    let pods = Api::<PartialObjectMeta<Pod>>::namespaced(client.clone(), namespace);
     let running = ListParams::default()
         .labels("app.kubernetes.io/component=controller")
         .fields("status.phase!=Failed,status.phase!=Succeeded");
@@ -156,7 +156,7 @@ fn of_node(node: &Node) -> Option<Value> {
     })
 }
 
-fn of_pod(pod: &Pod) -> Option<Value> {
+fn of_pod(pod: &PartialObjectMeta<Pod>) -> Option<Value> {
     let mut managers = pod.managed_fields().iter();
     let owns_status = managers.any(|it| it.manager.as_deref() == Some(STATUS_MANAGER));
     let is_own = |key: &&String| match key.strip_prefix(ALLOCATION) {
