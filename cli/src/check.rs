@@ -10,6 +10,7 @@
 mod answer;
 mod balancers;
 mod beside;
+mod blocks;
 mod cilium;
 mod cluster;
 mod memory;

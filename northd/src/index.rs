@@ -45,7 +45,7 @@ mod cluster;
 mod config;
 pub(crate) mod edge;
 pub(crate) mod explain;
-mod ipam;
+pub(crate) mod ipam;
 pub(crate) mod objects;
 pub(crate) mod policies;
 mod policy_only;

@@ -42,6 +42,7 @@ pub mod internal {
     pub use crate::index::explain::{
         labels_of_pod, migration_progress, node_with, ports_with_labels,
     };
+    pub use crate::index::ipam::addresses::node_block_length;
     pub use crate::index::objects::annotations::NETWORKS as SECONDARY_NETWORKS;
     pub use crate::index::policies::bystanders::{Bystanders, Likeness};
     pub use crate::index::policies::cilium::Finding as CiliumFinding;

@@ -18,7 +18,7 @@ use super::cluster::Cluster;
 use super::networks::join;
 use super::values::Values;
 use super::{
-    balancers, beside, cilium, memory, networks, nodes, platform, rivals, taints, webhooks,
+    balancers, beside, blocks, cilium, memory, networks, nodes, platform, rivals, taints, webhooks,
 };
 
 /// Runs all checks, and returns their findings with the commands that install weft. `given` has the
@@ -56,6 +56,9 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
     taints::check(cluster, &values, &mut report);
     memory::check(cluster, &values, &mut report);
     let configuration = networks::check(cluster, &mut values, &mut report).unwrap_or_default();
+    if !values.is_policy_only() {
+        blocks::check(cluster, &configuration.cluster_cidrs, &mut report);
+    }
     platform::check(cluster, &values, &configuration, &mut report);
     if cluster.has_weft() {
         let advice = "The values keep its settings. kubectl weft status reports its state.";

@@ -1,6 +1,7 @@
 //! Tables of clusters, and what the check answers for each.
 
 mod beside;
+mod blocks;
 mod memory;
 mod surroundings;
 

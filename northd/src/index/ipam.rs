@@ -1,6 +1,6 @@
 //! Address management: which interface has which address, also after a restart.
 
-pub(super) mod addresses;
+pub(crate) mod addresses;
 pub(super) mod addressing;
 pub(super) mod choice;
 pub(crate) mod record;

@@ -44,6 +44,7 @@ use crate::index::topology::network_spec::NetworkSpec;
 use crate::index::workloads::identity::Identity;
 use crate::index::workloads::pods::{Pods, Request};
 
+pub use self::domain::node_block_length;
 pub(crate) use self::domain::{Owner, ReserveError};
 pub(crate) use self::pool::Pool;
 

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use self::aggregates::Aggregates;
+pub use self::aggregates::node_block_length;
 pub(crate) use self::error::{DomainError, ReserveError};
 pub(crate) use self::owner::Owner;
 pub(super) use self::single::{GATEWAY, SINGLE};

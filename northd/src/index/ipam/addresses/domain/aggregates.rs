@@ -16,6 +16,14 @@ use std::sync::Arc;
 use super::{BLOCK_LENGTH, DomainError, Owner, Pool, Span};
 use crate::index::objects::id::NetworkId;
 
+/// Returns the prefix length of a node's aggregate in an IPv4 network with this prefix length: a
+/// /24, or a sixteenth of a network that is smaller than a /20, but at least a block.
+#[must_use]
+pub fn node_block_length(network: u8) -> u8 {
+    let sixteenth = network.saturating_add(4);
+    sixteenth.clamp(24, BLOCK_LENGTH).max(network)
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Aggregates {
     space: Span,
@@ -293,11 +301,8 @@ impl Aggregates {
         self.aggregates.insert(span.first(), aggregate);
     }
 
-    /// Length of an aggregate: a /24, or a sixteenth of a space that is smaller than a /20, but at
-    /// least a block.
     fn length(&self) -> u8 {
-        let sixteenth = self.space.length().saturating_add(4);
-        sixteenth.clamp(24, BLOCK_LENGTH).max(self.space.length())
+        node_block_length(self.space.length())
     }
 
     /// Returns whether a span is part of no aggregate and no reserved subnet.
