@@ -169,6 +169,8 @@ impl Facts {
             }
             all.exam.merge(other.exam);
             all.merge_changes(other.changes);
+            let since_ms = &mut all.network.changes_since_ms;
+            *since_ms = other.network.changes_since_ms.max(*since_ms);
         }
         Some(all)
     }

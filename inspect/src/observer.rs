@@ -324,6 +324,7 @@ impl Observer {
                 // A space at the end stands for the end of a word.
                 let is_wanted = |it: &str| it.contains(text) || it.ends_with(text.trim_end());
                 snapshot.changes = self.journal.latest(*limit, is_wanted);
+                snapshot.network.changes_since_ms = self.journal.since_ms();
             }
             (Query::Fabric(alone, first), _) => {
                 let nodes = self.nodes.keys().map(NodeName::as_str);

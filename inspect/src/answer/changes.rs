@@ -5,7 +5,7 @@
 use serde_json::json;
 
 use super::{Answer, Exit};
-use crate::document::Block;
+use crate::document::{Block, Finding};
 use crate::facts::Facts;
 use crate::shared::Change;
 use crate::words::{duration, time_of_day};
@@ -15,11 +15,25 @@ pub(super) fn answer(snapshot: &Facts, limit: usize, now_ms: u64) -> Answer {
     let rows = changes
         .iter()
         .map(|it| vec![time(it, now_ms), it.text.clone(), progress(it)]);
+    let since_ms = snapshot.network.changes_since_ms;
+    let block = match since_ms.filter(|_| changes.is_empty()) {
+        Some(since_ms) => Block::Finding(none_within(now_ms.saturating_sub(since_ms))),
+        None => Block::Table(&["utc", "change", "nodes"], rows.collect()),
+    };
     Answer {
         exit: Exit::Fine,
-        blocks: vec![Block::Table(&["utc", "change", "nodes"], rows.collect())],
-        facts: json!({ "changes": changes }),
+        blocks: vec![block],
+        facts: json!({ "changes": changes, "since_ms": since_ms }),
     }
+}
+
+/// Explains an empty list, which would otherwise look as if nothing had ever changed.
+fn none_within(period_ms: u64) -> Finding {
+    let period = duration(period_ms);
+    Finding::unknown(format!("No such change is known from the last {period}.")).with([
+        "A replica keeps only the latest changes, and none from before its start or its last \
+         change of settings.",
+    ])
 }
 
 fn time(change: &Change, now_ms: u64) -> String {

@@ -67,6 +67,9 @@ pub(crate) struct NetworkFacts {
     pub(crate) uncovered: Option<BTreeSet<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) connections: Option<Connections>,
+    /// The time from which all changes are known, in milliseconds since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) changes_since_ms: Option<u64>,
 }
 
 impl NetworkFacts {

@@ -193,6 +193,11 @@ impl Journal {
         Some(self.pending.get(node)?.front()?.at_ms)
     }
 
+    /// The time of the oldest batch. `None` before the first one.
+    pub(super) fn since_ms(&self) -> Option<u64> {
+        Some(self.batches.values().next()?.progress.at_ms)
+    }
+
     /// The latest changes with a wanted text, the latest first.
     pub(super) fn latest(&self, limit: usize, is_wanted: impl Fn(&str) -> bool) -> Vec<Change> {
         let batches = self.batches.values().rev();

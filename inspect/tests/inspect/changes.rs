@@ -1,11 +1,12 @@
-//! The words of `weft changes` for the port groups of policies.
+//! The words of `weft changes`: for the port groups of policies, and for no change.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use uuid::Uuid;
-use weft_compiler::Input;
-use weft_inspect::{Observer, Query};
+use weft_compiler::{Compilation, Input};
+use weft_inspect::document::Layout;
+use weft_inspect::{Answer, Observer, Query, Snapshot};
 use weft_schema::keys;
 use weft_schema::nb::{Acl, Change, LogicalSwitchPort, PortGroup};
 
@@ -89,6 +90,26 @@ fn a_change_of_a_port_group_names_the_pods_and_the_policies() {
         vec![group("by-hand", &[1], &[ACL])],
         &["port group web changed"],
     );
+}
+
+#[test]
+fn a_search_without_a_result_names_the_time_that_all_replicas_remember() {
+    let query = Query::Changes(9, "web-1".to_owned());
+    let replica = |started_ms| {
+        let mut observer = Observer::default();
+        let inputs = [Input::Node("n1".into(), None), Input::Nb(pod(1))];
+        observer.compiling(&inputs, started_ms);
+        observer.compiled(&Compilation::default(), Duration::ZERO);
+        observer.answer(&query, None, 60_000)
+    };
+    for starts in [[0, 48_000], [48_000, 0]] {
+        let merged = Snapshot::merge(starts.map(replica).into()).unwrap();
+        let text = Answer::new(&query, &merged, 60_000).text(Layout::default());
+        assert!(
+            text.starts_with("? No such change is known from the last 12 s."),
+            "{text}"
+        );
+    }
 }
 
 const ACL: u128 = 100;
