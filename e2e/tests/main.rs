@@ -26,7 +26,7 @@ use nix::{
     unistd::Pid,
 };
 use tokio::runtime::Runtime;
-use weft_fabric::{node::Datapath, patience::scaled, sandbox};
+use weft_fabric::{internal::run_followed, node::Datapath, patience::scaled, sandbox};
 
 mod cases;
 
@@ -103,17 +103,17 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     let _whole = case.runs_alone.then(|| MACHINE.write());
     let _shared = (!case.runs_alone).then(|| MACHINE.read());
     let turn = TURNS.fetch_add(1, Ordering::Relaxed);
-    let (time, begin) = (case.limit, Instant::now());
-    let captured = Runtime::new()?.block_on(sandbox::run_captured(
+    let (name, time, begin) = (case.name, case.limit, Instant::now());
+    let captured = Runtime::new()?.block_on(run_followed(
         Vec::new(),
         vec![
             (OsString::from(CASE), OsString::from(case.name)),
             (OsString::from(TURN), OsString::from(turn.to_string())),
         ],
         scaled(time),
+        move |line| print_measurement(name, line),
     ))?;
     if captured.status.success() {
-        print_measurements(case.name, &captured.stderr);
         if begin.elapsed() > SLOW {
             let _ = writeln!(
                 std::io::stderr(),
@@ -146,10 +146,9 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     Err(format!("{reason}; its output is above").into())
 }
 
-/// Prints the measurements of a successful case.
-fn print_measurements(case: &str, stderr: &[u8]) {
-    let text = String::from_utf8_lossy(stderr);
-    for line in text.lines().filter(|line| line.starts_with("measured: ")) {
+/// Prints a line of a running case if it is a measurement. These show a long case's progress.
+fn print_measurement(case: &str, line: &str) {
+    if line.starts_with("measured: ") {
         let _ = writeln!(std::io::stderr(), "{case}: {line}");
     }
 }

@@ -51,4 +51,5 @@ pub mod internal {
     pub use crate::router::Router;
     pub use crate::router::model::{BgpPath, Neighbour, RouterBfd, RouterConfig, RouterKind};
     pub use crate::runtime::{Runtime, Sandbox, Scheduled};
+    pub use crate::sandbox::captured::run_followed;
 }

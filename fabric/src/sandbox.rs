@@ -26,7 +26,6 @@ use std::{
     path::PathBuf,
     process::{self, Child, Command, ExitCode, ExitStatus, Stdio},
     thread,
-    time::Duration,
 };
 
 use anyhow::{Context, bail};
@@ -40,13 +39,12 @@ use nix::{
     },
     unistd::{Pid, Uid},
 };
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::oneshot,
-};
+use tokio::signal::unix::{SignalKind, signal};
 
+pub(crate) mod captured;
 mod mounts;
 
+pub use captured::{Captured, run_captured};
 pub use mounts::hidden_by;
 
 /// Returns whether this process is the worker of a sandbox.
@@ -163,73 +161,6 @@ pub fn run_inside_with(
     Ok(Ended {
         code: exit_code(status),
         has_written,
-    })
-}
-
-/// Result of [`run_captured`].
-#[derive(Debug)]
-pub struct Captured {
-    /// Exit status.
-    pub status: ExitStatus,
-    /// Standard output.
-    pub stdout: Vec<u8>,
-    /// Standard error.
-    pub stderr: Vec<u8>,
-    /// True if it was killed at the time limit.
-    pub is_timed_out: bool,
-}
-
-/// Runs this program with these arguments and environment variables in a new sandbox, and captures
-/// its output. After `time` the whole sandbox is killed.
-///
-/// # Errors
-/// If namespaces cannot be created.
-pub async fn run_captured(
-    arguments: Vec<OsString>,
-    variables: Vec<(OsString, OsString)>,
-    time: Duration,
-) -> anyhow::Result<Captured> {
-    check_privileges()?;
-    let mut command = Command::new(own_program()?);
-    command
-        .args(arguments)
-        .envs(variables)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let (started, start) = oneshot::channel();
-    let (ended, end) = oneshot::channel();
-    thread::Builder::new()
-        .name("sandbox".to_owned())
-        .spawn(move || {
-            let mut child = match spawn_init(command) {
-                Ok(child) => child,
-                Err(error) => {
-                    let _ = started.send(Err(error));
-                    return;
-                }
-            };
-            let lifeline = child.stdin.take();
-            let _ = started.send(Ok((child.id(), child.stdout.take(), child.stderr.take())));
-            let status = child.wait();
-            drop(lifeline);
-            let _ = ended.send(status);
-        })?;
-    let (init, stdout, stderr) = start.await.context(PANICKED)??;
-    let outputs = [read_to_end(stdout), read_to_end(stderr)];
-    let mut end = std::pin::pin!(end);
-    let (status, is_timed_out) = match tokio::time::timeout(time, &mut end).await {
-        Ok(status) => (status, false),
-        Err(_) => {
-            let _ = kill(Pid::from_raw(i32::try_from(init)?), Signal::SIGKILL);
-            (end.await, true)
-        }
-    };
-    let [stdout, stderr] = outputs;
-    Ok(Captured {
-        status: status.context(PANICKED)??,
-        stdout: stdout.await?,
-        stderr: stderr.await?,
-        is_timed_out,
     })
 }
 
@@ -385,17 +316,6 @@ fn pass_on(mut source: impl Read) -> bool {
             }
         }
     }
-}
-
-fn read_to_end(source: Option<impl Read + Send + 'static>) -> tokio::task::JoinHandle<Vec<u8>> {
-    tokio::task::spawn_blocking(move || {
-        let mut bytes = Vec::new();
-        if let Some(mut source) = source {
-            // After an error, the data before it is still returned.
-            let _ = source.read_to_end(&mut bytes);
-        }
-        bytes
-    })
 }
 
 /// Writes a line to standard error. Init has no logger.

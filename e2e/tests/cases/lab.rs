@@ -551,7 +551,7 @@ pub(super) async fn nothing_was_lost(streams: Vec<Steady>) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Prints a measurement, also for successful cases.
+/// Prints a measurement at once, also for successful cases.
 pub(super) fn tell(text: &str) {
     use std::io::Write;
     let _ = writeln!(std::io::stderr(), "measured: {text}");
