@@ -60,8 +60,8 @@ use crate::report::Report;
 use crate::size::Size;
 
 /// The allocator of `weft`, for the measurements that run its parts in this process.
-#[cfg(not(test))]
-#[global_allocator]
+#[cfg_attr(not(test), global_allocator)]
+#[cfg_attr(test, expect(dead_code, reason = "tests count with another allocator"))]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Measures weft on this machine.
