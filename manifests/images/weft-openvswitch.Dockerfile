@@ -11,3 +11,4 @@ RUN { command -v ovs-vswitchd && command -v swanctl; } >/dev/null || { \
       && rm -rf /var/lib/apt/lists/*; }
 RUN rm -f /etc/openvswitch/conf.db
 COPY busybox /bin/busybox
+COPY LICENSE THIRD-PARTY-NOTICES /usr/share/doc/weft/

@@ -26,7 +26,7 @@ use serde_json::Value;
 use weft_lab::cache::for_all_clones;
 
 use crate::{
-    cargo, old_programs, plugin,
+    cargo, notices, old_programs, plugin,
     process::{output, run, succeeds},
     programs,
 };
@@ -45,6 +45,7 @@ pub(crate) enum Profile {
 /// Builds all images, with the tag `local`, and their programs below `target`.
 pub(crate) fn build(root: &Path, target: &Path, profile: Profile) -> Result<()> {
     assemble(root, &target.join("images"), "local", |folder| {
+        notices::write(root, folder)?;
         build_programs(root, target, profile, folder)
     })
 }
@@ -213,6 +214,7 @@ fn bootstrap(folder: &Path, image: &str, variant: &str, packages: &str) -> Resul
     for unread in ["man", "doc", "locale"] {
         debian.arg(format!("--dpkgopt=path-exclude=/usr/share/{unread}/*"));
     }
+    debian.arg("--dpkgopt=path-include=/usr/share/doc/*/copyright");
     run(debian
         .arg("trixie")
         .arg(&archive)

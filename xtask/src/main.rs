@@ -29,6 +29,7 @@ mod newest;
 #[path = "no_libraries.rs"]
 mod newest;
 mod nightly;
+mod notices;
 mod old_programs;
 mod plugin;
 mod process;

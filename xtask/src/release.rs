@@ -22,7 +22,7 @@ use serde_json::Value;
 use crate::{
     cargo,
     images::{self, Profile},
-    manifests, plugin,
+    manifests, notices, plugin,
     process::{output, run},
     programs,
 };
@@ -104,10 +104,11 @@ fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
     };
     let stage = tempfile::tempdir_in(folder)?;
     let stage = stage.path();
-    fs::copy(root.join("LICENSE"), stage.join("LICENSE"))?;
+    notices::write(root, stage)?;
     for (name, built) in names.into_iter().zip(built) {
         programs::strip(&built, &stage.join(name))?;
-        run(tar(&folder.join(archive(name, architecture)), stage).args([name, "LICENSE"]))?;
+        let mut tar = tar(&folder.join(archive(name, architecture)), stage);
+        run(tar.arg(name).args(notices::FILES))?;
     }
     if programs.is_none() {
         // This program is larger than the one in the image.

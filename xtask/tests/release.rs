@@ -33,6 +33,21 @@ fn the_files_of_a_release_work_outside_the_checkout() {
     );
     let versions = shell(r#"echo '{"cniVersion":"1.0.0"}' | CNI_COMMAND=VERSION ./weft-cni"#);
     assert!(versions.contains("supportedVersions"), "{versions}");
+    let notices = shell("cat THIRD-PARTY-NOTICES");
+    // A library, the C code that another one bundles, a library of the system, and a file NOTICE.
+    for part in [
+        "\ntokio 1.",
+        "Daan Leijen",
+        "GNU LESSER GENERAL",
+        "NetGauze",
+    ] {
+        assert!(notices.contains(part), "the notices lack {part}");
+    }
+    // A crate of weft, one of tests, and a macro.
+    for part in ["weft-compiler", "proptest", "serde_derive"] {
+        assert!(!notices.contains(part), "the notices have {part}");
+    }
+    assert!(shell("cat root/usr/share/doc/weft/copyright").ends_with(&notices));
     shell("tar -xOf files/weft-$V.tgz weft/Chart.yaml | grep -x \"version: $V\"");
 
     // The workflow adds the files of the other architecture.

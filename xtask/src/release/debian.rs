@@ -9,9 +9,13 @@ use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 use anyhow::Result;
 
 use super::{REPOSITORY, VERSION};
-use crate::process::{output, run};
+use crate::{
+    notices,
+    process::{output, run},
+};
 
-/// Writes the package into `folder`. `stage` is a temporary folder with the program `weft`.
+/// Writes the package into `folder`. `stage` is a temporary folder with the program `weft` and
+/// the notices.
 pub(super) fn package(root: &Path, stage: &Path, architecture: &str, folder: &Path) -> Result<()> {
     let tree = stage.join("debian");
     let place = |path: &str| {
@@ -33,7 +37,9 @@ pub(super) fn package(root: &Path, stage: &Path, architecture: &str, folder: &Pa
             output(Command::new(&weft).args(["completion", shell]))?,
         )?;
     }
-    fs::copy(root.join("LICENSE"), place("usr/share/doc/weft/copyright")?)?;
+    let licences = notices::FILES.map(|name| fs::read_to_string(stage.join(name)));
+    let licences = Result::<Vec<_>, _>::from_iter(licences)?;
+    fs::write(place("usr/share/doc/weft/copyright")?, licences.join("\n"))?;
     run(Command::new("cp")
         .arg("-r")
         .arg(root.join("examples"))
