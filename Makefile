@@ -17,7 +17,7 @@ demo: target/release/weft ## three nodes with a real Open vSwitch each, pods fro
 
 # Compiles only if a source is newer than the program. It does not optimise, because that is quicker. `make build` optimises.
 target/release/weft: $(SOURCES)
-	@echo 'Compiling weft without optimisation. The first time takes 5 minutes or more on two cores.'
+	@echo 'Compiling weft without optimisation. The first time takes about 4 minutes on two fast cores.'
 	@$(SETUP) build fabric -- cargo build --profile demo --locked --package weft-cli --target-dir target
 	@mkdir -p target/release && cp --remove-destination target/demo/weft $@
 

@@ -32,6 +32,43 @@ pub(super) async fn trace(
     report: &Report,
     colour: Colour,
 ) -> Result<String> {
+    // Each reading of a counter waits for a revalidation. By default, these are 500 ms apart.
+    on_switches(
+        fabric,
+        &[
+            "set",
+            "Open_vSwitch",
+            ".",
+            "other_config:max-revalidator=100",
+        ],
+    )
+    .await?;
+    let text = ping_pairs(fabric, pods, report, colour).await?;
+    on_switches(
+        fabric,
+        &[
+            "remove",
+            "Open_vSwitch",
+            ".",
+            "other_config",
+            "max-revalidator",
+        ],
+    )
+    .await?;
+    Ok(text)
+}
+
+async fn on_switches(fabric: &Fabric, command: &[&str]) -> Result<()> {
+    let all = fabric.nodes().iter().map(|node| node.vsctl(command));
+    try_join_all(all).await.map(drop)
+}
+
+async fn ping_pairs(
+    fabric: &Fabric,
+    pods: &[Arc<Pod>],
+    report: &Report,
+    colour: Colour,
+) -> Result<String> {
     let by_name: BTreeMap<&str, &Arc<Pod>> = pods.iter().map(|pod| (pod.name(), pod)).collect();
     let ends = |from: &str, to: &str| Some((*by_name.get(from)?, *by_name.get(to)?));
     // A ping and its reply cover both directions, so each pair needs one line.
