@@ -276,7 +276,7 @@ impl Record {
             return self.add_service(key, &pair, pattern);
         }
         let line = self.lines.entry(&key, &pair.from);
-        line.add(pair, is_repeated);
+        line.add(pair, is_repeated, &self.peers);
         line.has_opened |= is_opening;
         if let (EndKind::Outside, Some(address)) = (key.to.kind, key.to.address) {
             line.add_domains(self.peers.domains(&key.from, address));
@@ -348,8 +348,7 @@ impl Record {
 /// Returns whether a switch still has the entry that has counted a pair. A session deletes an entry
 /// that is idle, or after the port of one of its ends has left.
 fn has_entry(pair: &Pair, peers: &Peers, now_ms: u64) -> bool {
-    let mut ends = [&pair.from.peer, &pair.to.peer].into_iter().flatten();
-    now_ms.saturating_sub(pair.last_ms) < ENTRY_IDLE_MS && ends.all(|it| peers.is_present(it))
+    now_ms.saturating_sub(pair.last_ms) < ENTRY_IDLE_MS && pair.is_present(peers)
 }
 
 fn milliseconds(duration: Duration) -> u64 {

@@ -102,7 +102,7 @@ impl Record {
             (pair.count, pair.last_ms) = (old.count.saturating_sub(old.on_switches), old.last_ms);
             let line = self.lines.entry(&key_of(&old), &pair.from);
             if old.from.kind == EndKind::Outside {
-                line.add(pair, false);
+                line.add(pair, false, &self.peers);
             } else {
                 line.count = line.count.saturating_add(pair.count);
                 line.last_ms = line.last_ms.max(pair.last_ms);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use weft_compiler::NodeName;
 
-use super::peers::Peer;
+use super::peers::{Peer, Peers};
 use crate::connections::{Coverage, End, EndKind, Rule, Transport, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -44,6 +44,8 @@ pub(super) struct Line {
     pub(super) balanced_ms: u64,
     /// At most [`PAIRS`]. The line's count includes that of all other pairs.
     pub(super) pairs: Vec<Pair>,
+    /// The part of the count that belongs to replaced pairs of ended pods.
+    of_ended: u64,
     pub(super) services: Vec<Arc<str>>,
     pub(super) domains: Vec<Arc<str>>,
     pub(super) rules: Vec<Rule>,
@@ -244,6 +246,12 @@ impl Pair {
         }
     }
 
+    /// Returns whether the ports of both ends still exist. An end without a port counts as present.
+    pub(super) fn is_present(&self, peers: &Peers) -> bool {
+        let mut ends = [&self.from.peer, &self.to.peer].into_iter().flatten();
+        ends.all(|it| peers.is_present(it))
+    }
+
     /// Returns whether a pod has connected to itself.
     pub(super) fn is_hairpin(&self) -> bool {
         self.from.peer.is_some() && self.from.peer == self.to.peer
@@ -252,12 +260,11 @@ impl Pair {
 
 impl Line {
     /// Adds the connections of a pair. `is_repeated`: they include those that were added before.
-    pub(super) fn add(&mut self, mut new: Pair, is_repeated: bool) {
+    pub(super) fn add(&mut self, mut new: Pair, is_repeated: bool, peers: &Peers) {
         self.first_ms = Some(self.first_ms.map_or(new.last_ms, |it| it.min(new.last_ms)));
         self.last_ms = self.last_ms.max(new.last_ms);
         let is_same =
             |it: &&mut Pair| (&it.from, &it.to, &it.node) == (&new.from, &new.to, &new.node);
-        let unlisted = self.unlisted();
         if let Some(known) = self.pairs.iter_mut().find(is_same) {
             let before = if is_repeated { known.count } else { 0 };
             let rise = new.count.saturating_sub(before);
@@ -267,17 +274,26 @@ impl Line {
             return;
         }
         if is_repeated {
-            new.count = new.count.saturating_sub(unlisted);
+            new.count = new.count.saturating_sub(self.unlisted_on_switches());
         }
         self.count = self.count.saturating_add(new.count);
-        if self.pairs.len() < PAIRS {
-            self.pairs.reserve_exact(1);
-            self.pairs.push(new);
-        } else if let Some(oldest) = self.pairs.iter_mut().min_by_key(|it| it.last_ms)
-            // Pairs that are in use stay, so that their counts are complete.
-            && new.last_ms.saturating_sub(oldest.last_ms) > PAIR_IDLE_MS
-        {
-            *oldest = new;
+        let is_full = self.pairs.len() >= PAIRS;
+        // Pairs that are in use stay, so that their counts are complete.
+        let is_idle = |it: &&mut Pair| new.last_ms.saturating_sub(it.last_ms) > PAIR_IDLE_MS;
+        let idle = self.pairs.iter_mut().filter(is_idle);
+        let idle = idle.map(|it| (it.is_present(peers), it));
+        match idle.min_by_key(|(is_present, it)| (*is_present, it.last_ms)) {
+            // Otherwise each rollout would add pairs, until all lines were full.
+            Some((false, ended)) => {
+                self.of_ended = self.of_ended.saturating_add(ended.count);
+                *ended = new;
+            }
+            Some((true, oldest)) if is_full => *oldest = new,
+            _ if is_full => {}
+            _ => {
+                self.pairs.reserve_exact(1);
+                self.pairs.push(new);
+            }
         }
     }
 
@@ -285,6 +301,11 @@ impl Line {
     pub(super) fn unlisted(&self) -> u64 {
         let listed = self.pairs.iter().map(|it| it.count);
         listed.fold(self.count, u64::saturating_sub)
+    }
+
+    /// Like [`Line::unlisted`], but only those for which a switch may still have an entry.
+    pub(super) fn unlisted_on_switches(&self) -> u64 {
+        self.unlisted().saturating_sub(self.of_ended)
     }
 
     pub(super) fn add_service(&mut self, name: &str, at_ms: u64) {
@@ -313,6 +334,7 @@ const OF_OWNER: usize = 5_000;
 const SHARE: usize = 64;
 /// Pairs of one line.
 const PAIRS: usize = 16;
+/// Time without a connection after which another pair may take the place of a pair.
 const PAIR_IDLE_MS: u64 = 300_000;
 /// Services, and domain names, of one line.
 const NAMES: usize = 4;

@@ -108,7 +108,7 @@ impl Record {
             let filter = Filter::new(selection, &self.peers, 0);
             let lines = self.lines.iter().filter(|it| filter.may_take(it.0, it.1));
             let lines = Vec::from_iter(lines.take(READ * 100));
-            if lines.len() < READ * 100 && lines.iter().all(|it| it.1.unlisted() == 0) {
+            if lines.len() < READ * 100 && lines.iter().all(|it| it.1.unlisted_on_switches() == 0) {
                 let pairs = lines.iter().flat_map(|it| filter.pairs(it.0, it.1));
                 nodes = &nodes & &pairs.map(|it| &it.node).collect();
             }

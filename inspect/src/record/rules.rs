@@ -144,9 +144,8 @@ pub(super) fn example<'a, 'p>(
     peers: &Peers,
     directory: &'a Directory,
 ) -> Option<Attempt<'a>> {
-    let exists = |side: &Side| side.peer.as_ref().is_none_or(|it| peers.is_present(it));
     let restored = Pair::restored(None);
-    let pair = pairs.max_by_key(|it| (exists(&it.from) && exists(&it.to), it.last_ms));
+    let pair = pairs.max_by_key(|it| (it.is_present(peers), it.last_ms));
     let pair = pair.unwrap_or(&restored);
     let host = |group: &End| {
         if pair.node != restored.node {
@@ -179,7 +178,8 @@ pub(super) fn example<'a, 'p>(
         EndKind::Outside | EndKind::Any => None,
         _ => Some(port(&key.to, &pair.to)?),
     };
-    let target = match (pair.to.address.filter(|_| exists(&pair.to)), to) {
+    let is_present = pair.to.peer.as_ref().is_none_or(|it| peers.is_present(it));
+    let target = match (pair.to.address.filter(|_| is_present), to) {
         (Some(address), _) => address,
         (None, Some(to)) => ips_of(to).into_iter().find(|it| it.is_ipv6() == is_ipv6)?,
         (None, None) => ANY_OUTSIDE,

@@ -543,6 +543,33 @@ fn many_outside_clients_are_one_line_with_all_their_connections() {
 }
 
 #[test]
+fn rollouts_replace_the_pairs_of_ended_pods_and_keep_their_counts() {
+    let mut network = Network::new(BOTH);
+    network.count("shop_db-0", Delivered, "10.0.1.10 10.0.1.20 80");
+    for number in 1..=5 {
+        network.now_ms += 600_000;
+        network.pod(&format!("shop/web-{number}"), "10.0.1.11", "n1");
+        network.compile();
+        // An entry that the session finds on the switch has no count of an ended pod.
+        network.count_with("shop_db-0", Delivered, "10.0.1.11 10.0.1.20 80", |it| {
+            (it.rise, it.is_inherited) = (10, true);
+        });
+        network.remove(&format!("shop_web-{number}"));
+        network.compile();
+    }
+    let pods = Selection {
+        detail: Detail::Pods,
+        ..Selection::default()
+    };
+    let expected = [
+        "shop/web shop/db tcp:80 allowed 40 0 s",
+        "shop/web-0 (10.0.1.10) shop/db-0 (10.0.1.20) tcp:80 allowed 1 50 min",
+        "shop/web-5 (10.0.1.11) shop/db-0 (10.0.1.20) tcp:80 allowed 10 0 s",
+    ];
+    assert_eq!(rows(&mut network, pods), expected);
+}
+
+#[test]
 fn a_pod_that_sweeps_displaces_only_its_own_lines_even_in_a_full_record() {
     let mut network = Network::new(BOTH);
     let sweep = |network: &mut Network, source: &str, ports: u32| {
