@@ -178,10 +178,20 @@ pub fn apply_update(compiler: &mut Compiler, update: Update) {
     set_inputs(compiler, update);
 }
 
-/// Remembers the addresses of a port before its row changes.
-fn observe(compiler: &mut Compiler, update: &Update) {
-    if let Update::Nb(RowUpdate::LogicalSwitchPort(port, _)) = update {
-        compiler.reuse.observe(&compiler.engine, *port);
+/// Remembers the addresses of a port before its row changes, or it leaves its node.
+fn observe(Compiler { reuse, engine, .. }: &mut Compiler, update: &Update) {
+    match update {
+        Update::Nb(RowUpdate::LogicalSwitchPort(port, row)) => {
+            reuse.observe(engine, *port);
+            if row.is_none() {
+                reuse.leave(engine, *port);
+            }
+        }
+        Update::Binding(name, None) => {
+            let ports = engine.all(cell::SwitchPortsNamed(name.clone()));
+            ports.for_each(|port| reuse.leave(engine, *port));
+        }
+        _ => {}
     }
 }
 

@@ -90,7 +90,7 @@ pub struct Delivery {
     pub stale_zones: BTreeSet<Ofport>,
     /// Connections to flush at once, because another port now has their address.
     pub(crate) inherited: FxHashSet<CtFlush>,
-    /// Addresses that another port now has, for the counts of connections (`record.rs`).
+    /// Addresses that have left or changed their port, for the counts of connections (`record.rs`).
     pub(crate) reused: BTreeSet<IpAddr>,
     /// The BFD ports towards the gateways that had taken this one for dead, and see it again.
     pub(crate) recovered: BTreeSet<u16>,

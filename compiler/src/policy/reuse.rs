@@ -13,7 +13,9 @@
 //!
 //! The record of connections (`policy/record.rs`) deletes its entries with such an address. Entries
 //! also match the sender's identity, a number for its labels (`policy/identity.rs`). So nodes
-//! without ACLs get the address only if the new port has no identity.
+//! without ACLs get the address only if the new port has no identity. The node that a port leaves
+//! gets its addresses at once. Otherwise short-lived pods would use up the entries of the host's
+//! port, which counts their connections to the outside.
 //!
 //! Covered ports share the addresses of the other pod network, and the kernel's table with the
 //! host. Its entries may be flushed only for a pod that has not started, so not for one whose
@@ -47,8 +49,11 @@ pub(crate) struct Reuse {
     released: FxHashMap<(Uuid, IpAddr), u64>,
     /// Flushes that the last compilation has found.
     flushes: ByNode<CtFlush>,
-    /// The reused addresses of the last compilation, by the nodes whose record must drop them.
+    /// The reused and the leaving addresses of the last compilation, by the nodes whose record must
+    /// drop them.
     addresses: ByNode<IpAddr>,
+    /// The addresses of the ports that have left their nodes since the last compilation.
+    leaving: ByNode<IpAddr>,
     legs: Legs,
 }
 
@@ -75,12 +80,22 @@ impl Reuse {
         before.or_insert_with(|| Holder::of(engine, port).map(Box::new));
     }
 
+    /// Remembers a port before it loses its row or its interface.
+    pub(crate) fn leave(&mut self, engine: &Engine, port: Uuid) {
+        if let Some(place) = engine.get(cell::Place(port))
+            && let Some(port) = engine.get(cell::SwitchPort(port))
+        {
+            let addresses = self.leaving.entry(place.node.clone()).or_default();
+            addresses.extend(port.ips().map(|(_, ip)| ip));
+        }
+    }
+
     /// Compares the observed ports with their new state, and computes the flushes. Call this after
     /// the engine has run. It has compiled the flows for the HTTP rules of the `proxied` ports.
     pub(crate) fn compare(&mut self, engine: &Engine, proxied: Vec<Uuid>) {
         self.legs.add(engine, proxied);
         self.flushes.clear();
-        self.addresses.clear();
+        self.addresses = std::mem::take(&mut self.leaving);
         let (mut arrived, mut left) = (Vec::new(), FxHashMap::default());
         let changed = std::mem::take(&mut self.changed);
         // As at a start, when all ports are new.

@@ -199,7 +199,8 @@ impl Record {
         }
     }
 
-    /// Reads and deletes the entries with addresses that another pod now has.
+    /// Reads and deletes the entries with addresses that another pod now has, or whose pod has left
+    /// this node.
     pub(super) fn addresses_reused(&mut self, addresses: &BTreeSet<IpAddr>) {
         let has_one = |it: &Pattern| {
             let mut ends = [it.source, it.destination].into_iter().flatten();

@@ -192,8 +192,7 @@ pub(super) async fn the_entries_of_a_pod_that_leaves_without_a_controller_are_de
         lab.kill_weft()?;
         web.stop().await?;
         drop(web);
-        let rest = SHOP.split("---\n").filter(|it| !it.contains("name: web,"));
-        lab.write("case", Some(&Vec::from_iter(rest).join("---\n")))?;
+        remove_web(lab)?;
         lab.restart_weft()?;
         eventually(async || {
             // Each query causes a reading.
@@ -204,6 +203,28 @@ pub(super) async fn the_entries_of_a_pod_that_leaves_without_a_controller_are_de
         .await
     })
     .await
+}
+
+pub(super) async fn a_pod_that_ends_leaves_no_entry_at_other_ports_of_its_node() -> Result<()> {
+    lab::run(2, SHOP, async |lab: &mut Lab| {
+        let [web, desk, _] = lab.pods(["shop/web", "shop/desk", "shop/db"]).await?;
+        settle(lab).await?;
+        let target = (address(&desk, Family::Ipv4)?, 53).into();
+        send(&web, target, 1).await?;
+        await_entries(lab, 1).await?;
+        let recorded = lines().await?;
+
+        drop(web);
+        remove_web(lab)?;
+        await_entries(lab, 0).await?;
+        await_lines(&recorded).await
+    })
+    .await
+}
+
+fn remove_web(lab: &Lab) -> Result<()> {
+    let rest = SHOP.split("---\n").filter(|it| !it.contains("name: web,"));
+    lab.write("case", Some(&Vec::from_iter(rest).join("---\n")))
 }
 
 /// Opens a connection, and returns its two ends.

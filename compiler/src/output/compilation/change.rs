@@ -42,6 +42,7 @@ pub struct NodeUpdate {
     /// Tracked connections to flush, because one of their addresses now belongs to another port.
     pub inherited: Vec<CtFlush>,
     /// Such addresses, if the record of connections (`policy/record.rs`) might confuse both ports.
+    /// Also those of the ports that have left this node.
     pub reused: Vec<IpAddr>,
 }
 
