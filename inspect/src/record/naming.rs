@@ -115,9 +115,14 @@ impl<'a> Naming<'a> {
     /// The port that had an address at the last connection, or else the node that has it.
     fn holder(&mut self, address: IpAddr) -> Option<&'a Arc<Peer>> {
         let holders = || self.peers.holders(address, self.last_ms);
-        let only = || holders().next().filter(|_| holders().nth(1).is_none());
+        // A port whose labels have lately changed is among them several times.
+        let only = || {
+            holders()
+                .next()
+                .filter(|one| holders().all(|it| it.row == one.row))
+        };
         let holder = match self.local {
-            // The last counts of a deleted namespace's pods arrive after its switch has gone.
+            // The counts of a namespace's last pod arrive after its switch has left the router.
             Some(local) => holders()
                 .find(|it| self.realms.are_joined([local.row, it.row], self.directory))
                 .or_else(|| {

@@ -71,10 +71,11 @@ impl Realms {
         self.switch_of.remove(&port);
     }
 
-    /// Returns whether the switch of a port is deleted, so that its realm is no longer known.
+    /// Returns whether the switch of a removed port is deleted or empty, so that its realm is no
+    /// longer known. A namespace's switch leaves its router with the last pod.
     pub(super) fn is_lost(&self, port: Uuid) -> bool {
         let switch = self.switch_of.get(&port);
-        switch.is_some_and(|it| !self.switches.contains_key(it))
+        switch.is_some_and(|it| self.switches.get(it).is_none_or(|it| it.ports.is_empty()))
     }
 
     /// Returns whether two switch ports are in the same realm.

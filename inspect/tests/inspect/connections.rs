@@ -148,18 +148,24 @@ fn a_late_count_belongs_to_the_pod_that_had_the_address_at_its_time() {
 }
 
 #[test]
-fn the_last_counts_of_a_deleted_namespace_name_no_outside_client() {
-    let mut network = Network::new(BOTH);
-    network.remove("office_desk-0");
-    network.remove_switch("office");
-    network.compile();
-    network.count("office_desk-0", Delivered, "10.0.3.1 10.0.2.10 80");
-    network.count("shop_db-0", Delivered, "10.0.2.10 10.0.1.20 80");
-    let expected = [
-        "office/desk shop/db tcp:80 allowed 1 0 s",
-        "own node office/desk tcp:80 allowed 1 0 s",
-    ];
-    assert_eq!(rows(&mut network, Selection::default()), expected);
+fn the_last_counts_of_a_deleted_or_empty_namespace_name_no_outside_client() {
+    for is_deleted in [true, false] {
+        let mut network = Network::new(BOTH);
+        network.remove("office_desk-0");
+        match is_deleted {
+            true => network.remove_switch("office"),
+            false => network.remove("from_office"),
+        }
+        network.compile();
+        network.count("office_desk-0", Delivered, "10.0.3.1 10.0.2.10 80");
+        network.count("shop_db-0", Delivered, "10.0.2.10 10.0.1.20 80");
+        let expected = [
+            "office/desk shop/db tcp:80 allowed 1 0 s",
+            "own node office/desk tcp:80 allowed 1 0 s",
+        ];
+        let rows = rows(&mut network, Selection::default());
+        assert_eq!(rows, expected, "deleted: {is_deleted}");
+    }
 }
 
 #[test]
