@@ -315,6 +315,7 @@ impl Session {
                 self.end_turn();
                 self.packets.senders().for_each(|it| it.stop());
                 self.record.disconnected();
+                self.connections.disconnected(now);
             }
             Event::Delivered(delivery) => self.delivered(delivery, now),
             Event::Received { xid, message } => {
@@ -359,6 +360,7 @@ impl Session {
 
     /// Adds the actions that are due after any event.
     fn proceed(&mut self, now: Instant, mut effects: Vec<Effect>) -> Outcome {
+        self.connections.confirm(self.heard);
         self.keep_alive(now, &mut effects);
         self.advance(now, &mut effects);
         if self.is_up() {

@@ -18,6 +18,9 @@
 //! then, a packet could create a flushed connection again. So the flush follows a moment after the
 //! bundle, and is repeated later.
 //!
+//! A switch does not acknowledge a flush. So one counts as lost, and is sent again, if the switch
+//! falls silent at about the same time and then disconnects.
+//!
 //! Each flush makes Open vSwitch search all connections of the node, so their rate is limited. If
 //! many translations of one kind end, one flush covers all connections of this kind. Most of these
 //! are then tracked again with the same translation.
@@ -49,6 +52,8 @@ pub(super) struct Connections {
     ending: Vec<CtFlush>,
     /// Translations that have ended, each with the schedule of its flushes.
     ended: FxHashMap<CtFlush, Ended>,
+    /// Flushes that were sent for the last time and may be lost, each with that time.
+    doubtful: Vec<(CtFlush, Instant)>,
     next_order: u64,
     /// Earliest time of the next flush.
     pause: Option<Instant>,
@@ -171,7 +176,7 @@ impl Connections {
         // A switch with more new groups than this is new itself. Their flushes would delay those
         // that matter.
         self.ending.extend(begun.into_iter().take(MANY));
-        if self.ending.is_empty() && self.ended.is_empty() {
+        if self.has_no_flush() {
             return;
         }
         let mut stays = FxHashSet::default();
@@ -191,7 +196,7 @@ impl Connections {
     /// Keeps the translations of layers that are sent as a whole. Call it after
     /// [`Connections::plan`].
     pub(super) fn plan_layers(&mut self, flows: &[FlowLayer], groups: &[GroupLayer]) {
-        if self.ending.is_empty() && self.ended.is_empty() {
+        if self.has_no_flush() {
             return;
         }
         let flows = flows.iter().flat_map(FlowLayer::visible);
@@ -200,11 +205,16 @@ impl Connections {
         self.keep(&stays.chain(groups.flat_map(|it| of_group(it))).collect());
     }
 
+    fn has_no_flush(&self) -> bool {
+        self.ending.is_empty() && self.ended.is_empty() && self.doubtful.is_empty()
+    }
+
     /// Cancels the flushes of translations that the new flows and groups have too.
     fn keep(&mut self, stays: &FxHashSet<CtFlush>) {
         self.ending.retain(|ending| !stays.contains(ending));
         // Cancels flushes for endpoints that are added again, whose new connections are valid.
         self.ended.retain(|ended, _| !stays.contains(ended));
+        self.doubtful.retain(|(sent, _)| !stays.contains(sent));
     }
 
     /// Handles the barrier after a bundle.
@@ -247,7 +257,10 @@ impl Connections {
         self.sent.clear();
         for (ended, what) in due.into_iter().take(BATCH) {
             match ended.is_last {
-                true => drop(self.ended.remove(&what)),
+                true => {
+                    self.ended.remove(&what);
+                    self.doubtful.push((what.clone(), now));
+                }
                 false => {
                     let again = Ended {
                         at: now + REVALIDATION_MAX,
@@ -265,6 +278,17 @@ impl Connections {
         }
         self.pause = Some(now + PAUSE);
         Some(bytes.freeze())
+    }
+
+    /// Takes the time of the switch's last message. Flushes from well before it have arrived.
+    pub(super) fn confirm(&mut self, heard: Instant) {
+        self.doubtful.retain(|(_, sent)| heard < *sent + TRANSIT);
+    }
+
+    /// Schedules the flushes that may be lost for the next connection to the switch.
+    pub(super) fn disconnected(&mut self, now: Instant) {
+        let lost = std::mem::take(&mut self.doubtful);
+        self.disinherit(lost.into_iter().map(|it| it.0), now);
     }
 
     /// Returns whether the last flush has used this transaction ID.
@@ -414,6 +438,8 @@ fn coalesce(ending: Vec<CtFlush>) -> Vec<CtFlush> {
 const REVALIDATION: Duration = Duration::from_millis(100);
 /// Maximum time for that, on a very busy switch.
 const REVALIDATION_MAX: Duration = Duration::from_secs(2);
+/// Longest time that a message to a switch and one from it take together on a working network.
+const TRANSIT: Duration = Duration::from_secs(1);
 /// Maximum number of endpoints of one address that are flushed separately.
 const MANY: usize = 128;
 /// Maximum number of flushes at once, and the pause after them.

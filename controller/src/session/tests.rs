@@ -166,6 +166,10 @@ impl Peer {
                 self.steps.push(format!("Flush {zone}"));
                 return;
             }
+            Message::CtFlush(flush) if flush.zone == Some(FLUSHED_ZONE) => {
+                self.steps.push("Flush an address".to_owned());
+                return;
+            }
             Message::MeterMod(change) => {
                 self.steps
                     .push(format!("{:?} {}", change.command, change.meter.id));
@@ -462,6 +466,28 @@ fn a_zone_is_flushed_before_the_flows_of_its_port_and_again_if_the_switch_discon
 }
 
 #[test]
+fn an_address_is_flushed_again_only_if_the_switch_was_silent_until_it_disconnected() {
+    for (is_silent, expected) in [(true, 2), (false, 1)] {
+        let mut peer = Peer::ready();
+        let mut flush = openflow_rs::CtFlush::default();
+        (flush.zone, flush.original.source) = (Some(FLUSHED_ZONE), Some([10, 0, 0, 7].into()));
+        peer.event(Event::Delivered(Delivery {
+            inherited: [flush].into_iter().collect(),
+            ..Delivery::default()
+        }));
+        match is_silent {
+            true => peer.now += Duration::from_secs(30),
+            false => peer.pass(Duration::from_secs(30)),
+        }
+        peer.event(Event::Disconnected);
+        peer.event(Event::Connected);
+        peer.answer();
+        let flushes = peer.steps.iter().filter(|it| *it == "Flush an address");
+        assert_eq!(flushes.count(), expected, "silent: {is_silent}");
+    }
+}
+
+#[test]
 fn the_time_for_an_answer_begins_when_the_switch_has_taken_a_long_bundle() {
     let mut peer = Peer::ready();
     peer.deliver(&["10.0.0.1"], 2);
@@ -477,3 +503,6 @@ fn the_time_for_an_answer_begins_when_the_switch_has_taken_a_long_bundle() {
     peer.pass(peer.session.timeout());
     assert!(matches!(peer.reported[..], [Effect::Close(_)]));
 }
+
+/// The zone in which a test flushes an address.
+const FLUSHED_ZONE: u16 = 65_006;
