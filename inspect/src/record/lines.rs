@@ -246,15 +246,21 @@ impl Pair {
         }
     }
 
-    /// Returns whether the ports of both ends still exist. An end without a port counts as present.
+    /// Returns whether the ports of both ends still exist.
     pub(super) fn is_present(&self, peers: &Peers) -> bool {
-        let mut ends = [&self.from.peer, &self.to.peer].into_iter().flatten();
-        ends.all(|it| peers.is_present(it))
+        self.from.is_present(peers) && self.to.is_present(peers)
     }
 
     /// Returns whether a pod has connected to itself.
     pub(super) fn is_hairpin(&self) -> bool {
         self.from.peer.is_some() && self.from.peer == self.to.peer
+    }
+}
+
+impl Side {
+    /// Returns whether its port still exists. An end without a port counts as present.
+    pub(super) fn is_present(&self, peers: &Peers) -> bool {
+        self.peer.as_ref().is_none_or(|it| peers.is_present(it))
     }
 }
 

@@ -178,8 +178,8 @@ pub(super) fn example<'a, 'p>(
         EndKind::Outside | EndKind::Any => None,
         _ => Some(port(&key.to, &pair.to)?),
     };
-    let is_present = pair.to.peer.as_ref().is_none_or(|it| peers.is_present(it));
-    let target = match (pair.to.address.filter(|_| is_present), to) {
+    let address = pair.to.address.filter(|_| pair.to.is_present(peers));
+    let target = match (address, to) {
         (Some(address), _) => address,
         (None, Some(to)) => ips_of(to).into_iter().find(|it| it.is_ipv6() == is_ipv6)?,
         (None, None) => ANY_OUTSIDE,

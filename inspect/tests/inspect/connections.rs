@@ -169,6 +169,20 @@ fn the_last_counts_of_a_deleted_or_empty_namespace_name_no_outside_client() {
 }
 
 #[test]
+fn the_last_counts_of_an_empty_namespace_name_a_pod_whose_labels_have_changed() {
+    let mut network = Network::new(BOTH);
+    network.relabel("office/desk-0", "10.0.2.10", "n1");
+    network.compile();
+    network.now_ms += 1_000;
+    network.remove("office_desk-0");
+    network.remove("from_office");
+    network.compile();
+    network.count("shop_db-0", Delivered, "10.0.2.10 10.0.1.20 80");
+    let expected = ["office/desk shop/db tcp:80 allowed 1 0 s"];
+    assert_eq!(rows(&mut network, Selection::default()), expected);
+}
+
+#[test]
 fn a_line_keeps_its_rule_when_the_pod_ends_or_the_policy_changes() {
     let mut network = Network::new(BOTH);
     network.policy("no-office", "drop", "ip4.src == 10.0.2.0/24");

@@ -113,16 +113,16 @@ impl Network {
 
     /// Adds a pod. Its name up to the last hyphen is that of its Deployment, and of its identity.
     pub(crate) fn pod(&mut self, name: &str, address: &str, node: &str) {
-        let (namespace, pod) = name.split_once('/').unwrap();
-        let (workload, _) = pod.rsplit_once('-').unwrap();
-        let mut row = port(&keys::pod_port(namespace, pod), address, node);
-        let identity = identity(&format!("{namespace}/{workload}"));
-        row.external_ids = texts(&[
-            (keys::POD, pod),
-            (WORKLOAD, &format!("Deployment/{workload}")),
-            (keys::IDENTITY, &format!("{identity:012x}")),
-        ]);
-        self.attach(namespace, row);
+        let (namespace, _) = name.split_once('/').unwrap();
+        self.attach(namespace, pod_port(name, address, node));
+    }
+
+    /// Gives a pod another identity, as a change of its labels does.
+    pub(crate) fn relabel(&mut self, name: &str, address: &str, node: &str) {
+        let mut row = pod_port(name, address, node);
+        let other = format!("{:012x}", identity(name));
+        row.external_ids.insert(keys::IDENTITY.into(), other);
+        self.add(Change::LogicalSwitchPort(row.uuid, Some(row.into())));
     }
 
     fn attach(&mut self, switch: &str, row: LogicalSwitchPort) {
@@ -325,6 +325,19 @@ pub(crate) fn printed(replicas: &mut [&mut Network], selection: Selection) -> Ve
 
 pub(crate) fn identity(workload: &str) -> u64 {
     id(workload).as_u64_pair().1 >> 16 | 1 << 40
+}
+
+fn pod_port(name: &str, address: &str, node: &str) -> LogicalSwitchPort {
+    let (namespace, pod) = name.split_once('/').unwrap();
+    let (workload, _) = pod.rsplit_once('-').unwrap();
+    let mut row = port(&keys::pod_port(namespace, pod), address, node);
+    let identity = identity(&format!("{namespace}/{workload}"));
+    row.external_ids = texts(&[
+        (keys::POD, pod),
+        (WORKLOAD, &format!("Deployment/{workload}")),
+        (keys::IDENTITY, &format!("{identity:012x}")),
+    ]);
+    row
 }
 
 fn port(name: &str, address: &str, node: &str) -> LogicalSwitchPort {
