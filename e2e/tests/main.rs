@@ -28,6 +28,8 @@ use nix::{
 use tokio::runtime::Runtime;
 use weft_fabric::{internal::run_followed, node::Datapath, patience::scaled, sandbox};
 
+#[path = "../../cli/src/allocator.rs"]
+mod allocator;
 mod cases;
 
 fn main() -> ExitCode {
@@ -35,6 +37,7 @@ fn main() -> ExitCode {
         return code;
     }
     if env::var_os(cases::AS_WEFT).is_some() {
+        allocator::configure();
         return weft_cli::main_from(env::args_os());
     }
     if env::var_os(cases::AS_WEFT_CNI).is_some() {
