@@ -17,7 +17,7 @@ mod reach;
 
 use std::collections::BTreeMap;
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::facts::Facts;
 use crate::{Answer, Query};
@@ -94,7 +94,7 @@ struct Request<'a, S> {
 }
 
 /// The content of a page, or the reason why the controllers gave no facts.
-type Content = Result<Markup, String>;
+type Content = Result<Html, String>;
 
 impl<S: Controllers> Request<'_, S> {
     /// A parameter of the URL. Empty if it is missing.
@@ -122,7 +122,7 @@ async fn find(request: &Request<'_, impl Controllers>) -> Content {
     }
 }
 
-fn frame(title: &str, seconds: u8, content: &Result<Markup, Markup>) -> Markup {
+fn frame(title: &str, seconds: u8, content: &Result<Html, Html>) -> Html {
     let (Ok(main) | Err(main)) = content;
     html! {
         (DOCTYPE)

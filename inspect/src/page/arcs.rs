@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::text;
 use crate::exam::TunnelTraffic;
@@ -12,7 +12,7 @@ use crate::words::{duration, size};
 
 /// Returns a row of the table. `None` without traffic. An arc is wider for more bytes, and dashed
 /// if it is idle.
-pub(super) fn row(columns: &[Column], traffic: &[TunnelTraffic]) -> Option<Markup> {
+pub(super) fn row(columns: &[Column], traffic: &[TunnelTraffic]) -> Option<Html> {
     let find = |name: &String| {
         columns
             .iter()

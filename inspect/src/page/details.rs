@@ -1,6 +1,6 @@
 //! The pages of a pod and of a node, and the lists of both.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{
     definitions, fields, findings, heading_row, headline, link, mark, path_form, pod_states, table,
@@ -41,11 +41,11 @@ pub(super) async fn named(request: &Request<'_, impl Controllers>, name: &str) -
 }
 
 /// The page for a namespace that does not exist.
-pub(super) fn no_namespace(failure: &Failure) -> Markup {
+pub(super) fn no_namespace(failure: &Failure) -> Html {
     html! { h2 { (text(&failure.message)) } (near_namespaces(failure)) }
 }
 
-fn near_namespaces(failure: &Failure) -> Markup {
+fn near_namespaces(failure: &Failure) -> Html {
     html! {
         @for name in &failure.nearest { p { "Namespace " a href=(url("/pods", &[("namespace", name)])) { (text(name)) } } }
     }
@@ -60,7 +60,7 @@ fn pod_query(name: &str) -> Query {
     Query::Pod(Name::new(name, "default"))
 }
 
-fn pod_page(answer: &Answer, snapshot: &Facts) -> Markup {
+fn pod_page(answer: &Answer, snapshot: &Facts) -> Html {
     html! {
         (headline(answer))
         @for nearest in snapshot.failure.iter().flat_map(|it| &it.nearest) { p { (link("/pod", nearest)) } }
@@ -92,7 +92,7 @@ fn chips<'a>(
     names: impl Iterator<Item = &'a String>,
     path: &str,
     from: &str,
-) -> Markup {
+) -> Html {
     let names = Vec::from_iter(names.take(12));
     html! {
         @if !names.is_empty() {

@@ -16,7 +16,7 @@ mod layout;
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{headline, mark, text, title, url};
 use super::{Content, Controllers, Request};
@@ -153,7 +153,7 @@ impl View<'_> {
         }
     }
 
-    fn controls(&self) -> Markup {
+    fn controls(&self) -> Html {
         let namespace = self
             .of
             .split_once('/')
@@ -200,7 +200,7 @@ fn is_routine(line: &Connection) -> bool {
         && (is_probe || line.port == Some(DNS_PORT))
 }
 
-fn legend(graph: &Graph<'_>, view: &View<'_>) -> Markup {
+fn legend(graph: &Graph<'_>, view: &View<'_>) -> Html {
     html! {
         .legend {
             @if graph.omitted > 0 { small.note { (count(graph.omitted, "more arrow")) " not drawn: choose a card to see its own." } }
@@ -212,7 +212,7 @@ fn legend(graph: &Graph<'_>, view: &View<'_>) -> Markup {
     }
 }
 
-fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Markup {
+fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Html {
     let mut lines = Vec::from_iter(lines);
     lines.sort_by_key(|it| Reverse((it.verdict, it.would_deny.is_some())));
     let has_ports = !view.of.is_empty();
@@ -254,7 +254,7 @@ fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Markup {
 }
 
 /// Links to the ends that have no card of their own.
-fn folded(graph: &Graph<'_>, view: &View<'_>) -> Markup {
+fn folded(graph: &Graph<'_>, view: &View<'_>) -> Html {
     html! {
         @if !graph.folded.is_empty() {
             h2 id="folded" { "Without a card" }

@@ -6,7 +6,7 @@
 //!
 //! Must not: draw which pods talk to each other. The [map](super::map) does.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{findings, heading_row, link, mark, pod_states, table, text, title, url};
 use super::{Content, Controllers, Request, arcs};
@@ -73,7 +73,7 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
 }
 
 /// The BGP sessions. Those that are down come first.
-fn sessions(all: &[BgpSession]) -> Markup {
+fn sessions(all: &[BgpSession]) -> Html {
     let mut shown = Vec::from_iter(all.iter().filter(|it| !it.is_standby));
     shown.sort_by_key(|it| (it.is_established, &it.peer));
     html! {
@@ -97,7 +97,7 @@ fn sessions(all: &[BgpSession]) -> Markup {
 
 /// The announced addresses with their holders. Those that are not on their preferred node come
 /// first.
-fn addresses(all: &[Held]) -> Markup {
+fn addresses(all: &[Held]) -> Html {
     let mut shown = Vec::from_iter(all);
     shown.sort_by_key(|held| held.state() == State::OnFirst);
     html! {
@@ -120,7 +120,7 @@ fn addresses(all: &[Held]) -> Markup {
 }
 
 /// The floating addresses, each with a link to its port.
-fn floating(all: &[Floating]) -> Markup {
+fn floating(all: &[Floating]) -> Html {
     html! {
         @if !all.is_empty() {
             h2 { "Floating addresses" }
@@ -139,7 +139,7 @@ fn floating(all: &[Floating]) -> Markup {
     }
 }
 
-fn grid(fabric: &Grid, snapshot: &Facts) -> Markup {
+fn grid(fabric: &Grid, snapshot: &Facts) -> Html {
     let node = |column: &Column| {
         snapshot
             .nodes
@@ -211,7 +211,7 @@ fn grid(fabric: &Grid, snapshot: &Facts) -> Markup {
     }
 }
 
-fn cell(switch: &str, column: &Column, cell: &Cell) -> Markup {
+fn cell(switch: &str, column: &Column, cell: &Cell) -> Html {
     let node = if column.folded.is_none() {
         &column.name
     } else {

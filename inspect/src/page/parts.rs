@@ -2,7 +2,7 @@
 //!
 //! Must not: write text without escaping it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use weft_untrusted::printable;
 
 use crate::Answer;
@@ -20,12 +20,12 @@ pub(super) fn url(path: &str, parameters: &[(&str, &str)]) -> String {
 }
 
 /// A link to the page of a pod or node.
-pub(super) fn link(path: &str, name: &str) -> Markup {
+pub(super) fn link(path: &str, name: &str) -> Html {
     html! { a href=(url(path, &[("name", name)])) { (text(name)) } }
 }
 
 /// The sign of a level, in its colour, and its word for screen readers.
-pub(super) fn mark(level: Level) -> Markup {
+pub(super) fn mark(level: Level) -> Html {
     let word = match level {
         Level::Problem => "problem",
         Level::Unknown => "unknown",
@@ -36,7 +36,7 @@ pub(super) fn mark(level: Level) -> Markup {
 }
 
 /// The verdict as the title, and all other findings.
-pub(super) fn headline(answer: &Answer) -> Markup {
+pub(super) fn headline(answer: &Answer) -> Html {
     html! {
         @if let Some((first, others)) = answer.findings().split_first() {
             (title(first))
@@ -45,14 +45,14 @@ pub(super) fn headline(answer: &Answer) -> Markup {
     }
 }
 
-pub(super) fn title(finding: &Finding) -> Markup {
+pub(super) fn title(finding: &Finding) -> Html {
     html! {
         h1 { (mark(finding.level)) (text(&finding.summary)) }
         p.sub { (text(&finding.details.join(" "))) }
     }
 }
 
-pub(super) fn findings(findings: &[&Finding]) -> Markup {
+pub(super) fn findings(findings: &[&Finding]) -> Html {
     html! {
         ul.findings {
             @for finding in findings {
@@ -67,7 +67,7 @@ pub(super) fn findings(findings: &[&Finding]) -> Markup {
 }
 
 /// The names and values of an answer.
-pub(super) fn fields(answer: &Answer) -> Markup {
+pub(super) fn fields(answer: &Answer) -> Html {
     html! {
         @for block in &answer.blocks {
             @if let Block::Fields(fields) = block { (definitions(fields)) }
@@ -75,7 +75,7 @@ pub(super) fn fields(answer: &Answer) -> Markup {
     }
 }
 
-pub(super) fn definitions(fields: &[(&str, String)]) -> Markup {
+pub(super) fn definitions(fields: &[(&str, String)]) -> Html {
     html! {
         dl {
             @for (name, value) in fields.iter().filter(|it| !it.1.is_empty()) {
@@ -86,12 +86,12 @@ pub(super) fn definitions(fields: &[(&str, String)]) -> Markup {
     }
 }
 
-pub(super) fn heading_row(headings: &[&str]) -> Markup {
+pub(super) fn heading_row(headings: &[&str]) -> Html {
     html! { tr { @for heading in headings { th scope="col" { (heading) } } } }
 }
 
 /// The first rows of an answer's table. With `path`, the first cell of each row is a link.
-pub(super) fn table(answer: &Answer, path: Option<&str>) -> Markup {
+pub(super) fn table(answer: &Answer, path: Option<&str>) -> Html {
     html! {
         @for block in &answer.blocks {
             @if let Block::Table(headings, rows) = block {
@@ -111,7 +111,7 @@ pub(super) fn table(answer: &Answer, path: Option<&str>) -> Markup {
     }
 }
 
-pub(super) fn path_form(from: &str, to: &str, probe: &str) -> Markup {
+pub(super) fn path_form(from: &str, to: &str, probe: &str) -> Html {
     html! {
         form.question action="/path" {
             label { "From" input name="from" value=(text(from)) placeholder="shop/web-0" required; }

@@ -2,7 +2,7 @@
 //!
 //! Must not: reach another verdict than `weft trace`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{headline, link, mark, path_form, text};
 use super::{Content, Controllers, Request};
@@ -77,7 +77,7 @@ pub(super) fn drawn(snapshot: &Facts) -> Vec<(Level, &PathFacts)> {
     paths
 }
 
-fn line(level: Level, path: &PathFacts, snapshot: &Facts) -> Markup {
+fn line(level: Level, path: &PathFacts, snapshot: &Facts) -> Html {
     let legs = path.nodes.iter().zip(path.hops.split(Hop::crosses_nodes));
     let end = match level {
         Level::Problem => "ends here",

@@ -4,7 +4,7 @@
 //!
 //! Must not: refer to another file, or contain a script.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use textwrap::core::display_width;
 
 use super::parts::text;
@@ -44,7 +44,7 @@ impl Facts {
 }
 
 /// Returns a path with a box for each node, and its width.
-fn row(level: Level, path: &PathFacts) -> (Markup, usize) {
+fn row(level: Level, path: &PathFacts) -> (Html, usize) {
     let (mut nodes, mut hops, mut x) = (Vec::new(), Vec::new(), 0);
     for (node, leg) in path.nodes.iter().zip(path.hops.split(Hop::crosses_nodes)) {
         let start = x + GAP;

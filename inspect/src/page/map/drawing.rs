@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use weft_untrusted::printable;
 
 use super::View;
@@ -20,7 +20,7 @@ use crate::connections::{Connection, EndKind, Verdict};
 use crate::page::parts::text;
 use crate::words::{age, grouped};
 
-pub(super) fn svg(graph: &Graph<'_>, layout: &Layout, view: &View<'_>, now_ms: u64) -> Markup {
+pub(super) fn svg(graph: &Graph<'_>, layout: &Layout, view: &View<'_>, now_ms: u64) -> Html {
     let (width, height) = layout.size;
     let mut cards = Vec::from_iter(graph.cards.iter().zip(&layout.cards).enumerate());
     // The keyboard visits them column by column.
@@ -47,7 +47,7 @@ fn arrow(
     points: &[Point],
     view: &View<'_>,
     now_ms: u64,
-) -> Markup {
+) -> Html {
     let latest = arrow
         .lines
         .iter()
@@ -119,7 +119,7 @@ fn course(points: &[Point]) -> String {
     course
 }
 
-fn card(card: &Card<'_>, number: usize, (x, y): Point, view: &View<'_>) -> Markup {
+fn card(card: &Card<'_>, number: usize, (x, y): Point, view: &View<'_>) -> Html {
     let end = card.end.as_ref();
     let (icon, about) = match end.map(|it| (it.kind, it)) {
         None => (STACK, "listed below".to_owned()),
@@ -144,7 +144,7 @@ fn card(card: &Card<'_>, number: usize, (x, y): Point, view: &View<'_>) -> Marku
     }
 }
 
-fn row(row: &Row<'_>, middle: f64) -> Markup {
+fn row(row: &Row<'_>, middle: f64) -> Html {
     let services = BTreeSet::from_iter(row.lines.iter().flat_map(|it| &it.services));
     let service = services.first().and_then(|it| it.rsplit('/').next());
     let service = service.and_then(|it| it.split(':').next());
