@@ -22,7 +22,7 @@ use std::net::IpAddr;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -107,7 +107,7 @@ impl Authority {
             KeyUsagePurpose::CrlSign,
             KeyUsagePurpose::DigitalSignature,
         ];
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = params.self_signed(&key)?.pem();
         let issued = Issued {
             certificate: certificate.clone(),
@@ -175,7 +175,7 @@ impl Authority {
         let period = self.within(period);
         let mut params = leaf(subject, period)?;
         address::add(&mut params, address);
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         Ok(Issued {
             certificate: params.signed_by(&key, &self.issuer)?.pem(),
             private_key: Secret(key.serialize_pem()),
@@ -261,6 +261,11 @@ impl fmt::Debug for Secret {
     }
 }
 
+/// Returns a key on P-256. rcgen's default is P-384, whose handshakes take several times as long.
+fn new_key() -> Result<KeyPair, PkiError> {
+    Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
+}
+
 /// Returns the content of a node's or a controller's certificate.
 fn leaf(subject: &Subject, period: Period) -> Result<CertificateParams, PkiError> {
     let mut params = match subject {
@@ -304,6 +309,22 @@ const CLOCK_SKEW: Duration = Duration::hours(1);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_new_key_is_on_the_curve_p256() {
+        let (authority, own) = Authority::create("nodes", Period::days(2)).unwrap();
+        let node = PeerName::new("n1").unwrap();
+        let issued = authority.issue(&Subject::Node(node.clone()), Period::days(1));
+        let requested = Requested::new(node).unwrap();
+        for key in [
+            own.private_key,
+            issued.unwrap().private_key,
+            requested.private_key,
+        ] {
+            let key = KeyPair::from_pem(key.reveal()).unwrap();
+            assert_eq!(key.algorithm(), &PKCS_ECDSA_P256_SHA256);
+        }
+    }
 
     #[test]
     fn no_certificate_is_valid_for_longer_than_its_authority() {

@@ -7,9 +7,9 @@
 //! Must not: decide whether a node may have the certificate. A request proves only that its sender
 //! has the private key, not that the sender is the node that it names.
 
-use rcgen::{CertificateSigningRequestParams, KeyPair, PublicKey, SanType};
+use rcgen::{CertificateSigningRequestParams, PublicKey, SanType};
 
-use super::{Period, PkiError, Secret, Subject, leaf};
+use super::{Period, PkiError, Secret, Subject, leaf, new_key};
 use crate::tls::PeerName;
 
 /// A new private key, and the request for its certificate.
@@ -37,7 +37,7 @@ impl Requested {
         // `leaf` needs a period, but a request does not contain it. The CA chooses the validity.
         let mut params = leaf(&Subject::Node(node), Period::days(1))?;
         params.use_authority_key_identifier_extension = false;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         Ok(Requested {
             request: params.serialize_request(&key)?.pem()?,
             private_key: Secret(key.serialize_pem()),
@@ -79,6 +79,8 @@ impl Request {
 
 #[cfg(test)]
 mod tests {
+    use rcgen::KeyPair;
+
     use super::*;
     use crate::pki::Authority;
 
@@ -105,7 +107,7 @@ mod tests {
     #[test]
     fn a_request_that_was_altered_or_does_not_name_one_node_is_refused() {
         let requested = Requested::new(PeerName::new("n1").unwrap()).unwrap();
-        let key = KeyPair::generate().unwrap();
+        let key = new_key().unwrap();
         let nameless = rcgen::CertificateParams::new(Vec::new()).unwrap();
         let two = rcgen::CertificateParams::new(["n1".to_owned(), "n2".to_owned()]).unwrap();
         let pem = |params: rcgen::CertificateParams| {
