@@ -10,6 +10,10 @@
 //! Must not: fail because a measured time is long. The machine may be slow.
 
 mod added;
+// Tests count with another allocator.
+#[cfg(not(test))]
+#[path = "../../cli/src/allocator.rs"]
+mod allocator;
 mod attached;
 mod beside;
 mod changes;
@@ -58,11 +62,6 @@ use weft_fabric::sandbox;
 
 use crate::report::Report;
 use crate::size::Size;
-
-/// The allocator of `weft`, for the measurements that run its parts in this process.
-#[cfg_attr(not(test), global_allocator)]
-#[cfg_attr(test, expect(dead_code, reason = "tests count with another allocator"))]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Measures weft on this machine.
 #[derive(Debug, Parser)]
@@ -188,6 +187,8 @@ enum Measurement {
 }
 
 fn main() -> Result<ExitCode> {
+    #[cfg(not(test))]
+    allocator::configure();
     if let Some(code) = sandbox::become_init_if_asked() {
         return Ok(code);
     }

@@ -1,5 +1,5 @@
-//! The allocator of the program `weft`. The test program of the cases includes this file too, so
-//! that its controllers use memory as a user's do.
+//! The allocator of the program `weft`. The test program of the cases and the benches include this
+//! file too, so that they use memory as a user's controller does.
 
 use std::ffi::c_long;
 

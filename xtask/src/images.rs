@@ -235,7 +235,7 @@ pub(crate) const IN_CLUSTERS: [(&str, &str); 3] = [
 ];
 /// The folder and the name of each program.
 const PROGRAMS: [(&str, &str); 2] = [("cli", "weft"), ("cni", "weft-cni")];
-/// The crates that their `main.rs` files name.
+/// The crates that these programs use directly.
 const LIBRARIES: [&str; 3] = ["mimalloc", "weft_cli", "weft_cni"];
 /// The same release of Debian as the one that mmdebstrap builds, so that tests and users have the
 /// same Open vSwitch.

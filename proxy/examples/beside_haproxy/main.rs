@@ -3,6 +3,8 @@
 //! The argument `speed` or `memory` picks one part. All traffic uses the loopback interface, so the
 //! figures leave out the detour.
 
+#[path = "../../../cli/src/allocator.rs"]
+mod allocator;
 #[path = "../rig/frames.rs"]
 mod frames;
 mod memory;
@@ -17,11 +19,8 @@ use anyhow::{Result, bail};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::runtime::Builder;
 
-/// As in the program `weft`.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> Result<()> {
+    allocator::configure();
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
     let arguments = Vec::from_iter(std::env::args().skip(1));
