@@ -199,8 +199,9 @@ const CROWD: &[Case] = cases![
 ];
 
 const UPGRADE: &[Case] = cases![
-    install::every_node_becomes_ready,
+    install::the_previous_version_makes_every_node_ready,
     upgrade::an_upgrade_loses_no_packet,
+    install::every_node_becomes_ready,
     outages::replacing_all_replicas_opens_and_closes_nothing,
     upgrade::new_pods_can_share_the_blocks_of_nodes_beside_the_old_ones,
     upgrade::the_documented_rollback_loses_no_packet,

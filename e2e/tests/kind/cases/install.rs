@@ -8,6 +8,16 @@ use super::{chart, shop};
 use crate::cluster::{Cluster, eventually};
 
 pub(crate) fn every_node_becomes_ready(cluster: &Cluster) -> Result<()> {
+    await_nodes(cluster, |_| false)
+}
+
+/// With commit c228228, the first health check may leave a zombie until its pod is replaced.
+pub(crate) fn the_previous_version_makes_every_node_ready(cluster: &Cluster) -> Result<()> {
+    await_nodes(cluster, |process| process.ends_with("<defunct>"))
+}
+
+/// Waits until each node has a network. `may_stay` selects lines of `ps` that do not count.
+fn await_nodes(cluster: &Cluster, may_stay: fn(&str) -> bool) -> Result<()> {
     cluster.wait("wait --for=condition=Ready nodes --all")?;
     // No credentials for the API server and no process of weft stay on a node. The CNI plugin only
     // runs for short times.
@@ -17,7 +27,7 @@ pub(crate) fn every_node_becomes_ready(cluster: &Cluster) -> Result<()> {
             // The listener for health checks only has the program among its arguments.
             let mut others = running
                 .lines()
-                .filter(|line| !line.starts_with("busybox nc "));
+                .filter(|line| !line.starts_with("busybox nc ") && !may_stay(line));
             let plugin = others.find(|line| line.contains("weft-cni"));
             ensure!(plugin.is_none(), "{node} keeps running {plugin:?}");
             Ok(())
