@@ -23,6 +23,13 @@ use crate::running::Running;
 
 /// Measures the network alone, with the detour, with policies at both ends, and with the record.
 pub(crate) async fn measure(weft: &Path, plugin: &Path, report: &mut Report) -> Result<()> {
+    report.title(&format!(
+        "Policy beside a routed network of two nodes, median of {TURNS} turns"
+    ))?;
+    // Open vSwitch 3.1.0 aborts under these connections in userspace: docs/reference/datapaths.md.
+    if Datapath::of_this_machine() == Datapath::Userspace {
+        return report.line("not measured", "needs the kernel datapath");
+    }
     let config = FabricConfig {
         nodes: 2,
         ..FabricConfig::default()
@@ -34,10 +41,6 @@ pub(crate) async fn measure(weft: &Path, plugin: &Path, report: &mut Report) -> 
     let (client, server) = (start_pod(first, 1)?, start_pod(second, 2)?);
     server.run(|| load::serve(PORT))??;
     server.run(|| load::serve(PORT + 1))??;
-    let datapath = Datapath::of_this_machine();
-    report.title(&format!(
-        "Policy beside a routed network of two nodes, median of {TURNS} turns ({datapath:?} datapath)"
-    ))?;
     let mut alone = None;
     let mut line = |name: &str| {
         let (bits, connections, round_trip) = figures(&client)?;
