@@ -54,6 +54,8 @@ pub(crate) struct Options {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Subject {
     Weft,
+    /// weft without its record of connections, which OVN does not have either
+    Unrecorded,
     Ovn,
     /// A switch that translates one address to one endpoint
     Nat,
@@ -101,6 +103,7 @@ pub(crate) async fn compare(weft: &Path, options: &Options, report: &mut Report)
     for (subject, turns) in results {
         let name = match subject {
             Subject::Weft => "weft",
+            Subject::Unrecorded => "weft without the record",
             Subject::Ovn => "OVN",
             Subject::Nat => "plain switch with NAT",
             Subject::Plain => "plain switch",
@@ -151,6 +154,11 @@ pub(crate) async fn measure(weft: &Path, subject: Subject, options: &Options) ->
     let fabric = Fabric::start(&config, |_| {}).await?;
     let control = match subject {
         Subject::Weft => Some(start(System::Weft, weft, &fabric).await?),
+        Subject::Unrecorded => {
+            let control = start(System::Weft, weft, &fabric).await?;
+            nbctl(&control, "set NB_Global . options:weft-record=off")?;
+            Some(control)
+        }
         Subject::Ovn => Some(start(System::Ovn, weft, &fabric).await?),
         Subject::Nat | Subject::Plain => None,
     };
