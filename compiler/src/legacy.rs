@@ -98,7 +98,9 @@ impl Punt {
     }
 
     const fn spec(self) -> MeterSpec {
-        let kind::Meter { id, rate, meaning } = match self {
+        let kind::Meter {
+            id, rate, meaning, ..
+        } = match self {
             Punt::IcmpError => kind::ICMP_ERRORS,
             Punt::Reject => kind::REJECTS,
             Punt::Monitor => kind::PROBES,

@@ -26,7 +26,9 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use weft_compiler::NodeName;
-use weft_compiler::internal::{DirectiveKey, MirrorTunnels, NodeLayers, Watches};
+use weft_compiler::internal::{
+    DirectiveKey, MirrorTunnels, NodeLayers, Watches, is_bandwidth_meter,
+};
 use weft_schema::internal::encryption::Step;
 
 use crate::chassis::{self, Configuration};
@@ -239,7 +241,7 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
     let (groups, meters) = (delivery.groups.iter(), delivery.meters.iter());
     let bandwidths = delivery.meters.values().flatten().filter_map(|it| {
         let (meter, band) = (&it.meter, it.meter.bands.first()?);
-        (meter.flags & openflow_rs::METER_KBPS != 0).then_some((meter.id, band.rate, band.burst))
+        is_bandwidth_meter(meter.id).then_some((meter.id, band.rate, band.burst))
     });
     let directive = |(key, directive): (&DirectiveKey, &Option<Arc<_>>)| match key {
         DirectiveKey::Subject(it) => {

@@ -9,7 +9,7 @@ use super::{
     DatapathKind, FIRST_BALANCER_GROUP, FIRST_MULTICAST_KEY, OPTION_CLASS, OPTION_LENGTH,
     OPTION_TYPE, PortKey, TUNNEL_OFPORT, meter, register, table, zone,
 };
-use crate::punts::packet::kind::{Meter, PORT_METERS, meters};
+use crate::punts::packet::kind::{PORT_METERS, Unit, meters};
 
 /// Returns the text of `docs/design/pipeline.md`.
 #[must_use]
@@ -109,7 +109,12 @@ fn write_meters(text: &mut String) {
         "\n## Meters\n\nMeters limit the packets that a node sends to the controller. A node has only the meters that its flows use. Those from 2001 on belong to [taps](../reference/examining.md#what-stays-on-a-switch), and those from 16777217 on to [QoS](../reference/qos.md).\n\n\
          | number | packets per second | burst | packets |\n| --- | --- | --- | --- |\n",
     );
-    for Meter { id, rate, meaning } in meters() {
+    for meter in meters() {
+        let (id, meaning) = (meter.id, meter.meaning);
+        let rate = match meter.unit {
+            Unit::Packets => meter.rate.to_string(),
+            Unit::Kilobits => format!("{} kilobits", meter.rate),
+        };
         let _ = writeln!(text, "| {id} | {rate} | {rate} | {meaning} |");
     }
     let (first, last) = (meter::meter_of_rate(0), meter::meter_of_rate(u32::MAX));

@@ -24,7 +24,7 @@
 use openflow_rs::{METER_BURST, METER_KBPS, METER_PKTPS, Meter, MeterBand};
 
 pub use crate::legacy::{ALL, MeterSpec, Punt};
-use crate::punts::packet::kind;
+use crate::punts::packet::kind::{self, Unit};
 
 /// Returns the number of the meter for reports at this rate, in packets per second. Above
 /// [`MAX_RATE`], that rate applies.
@@ -49,7 +49,13 @@ pub fn meter(id: u32) -> Option<Meter> {
     let rate = match (id.checked_sub(BEFORE_RATES), kind::PortMeters::with(id)) {
         (Some(rate @ 1..=MAX_RATE), _) => rate,
         (_, Some(of_ports)) => of_ports.rate,
-        _ => kind::meters().iter().find(|meter| meter.id == id)?.rate,
+        _ => {
+            let fixed = kind::meters().into_iter().find(|meter| meter.id == id)?;
+            match fixed.unit {
+                Unit::Packets => fixed.rate,
+                Unit::Kilobits => return Some(Bandwidth::new(fixed.rate, None).meter(id)),
+            }
+        }
     };
     Some(Meter {
         id,
@@ -62,7 +68,7 @@ pub fn meter(id: u32) -> Option<Meter> {
     })
 }
 
-/// A limit of QoS. Packets above it are dropped.
+/// A limit in bits, as for QoS. Packets above it are dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Bandwidth {
     /// Kilobits per second.

@@ -43,7 +43,7 @@ fn dscp(compiler: &Compiler, to: &str, port: u16) -> u128 {
 fn meters(compiler: &Compiler) -> [Vec<(u32, u32)>; 2] {
     [1, 2].map(node_name).map(|node| {
         let meters = compiler.desired(&node).expect("a node").meters();
-        let meters = meters.filter(|it| it.meter.flags & openflow_rs::METER_KBPS != 0);
+        let meters = meters.filter(|it| weft_compiler::internal::is_bandwidth_meter(it.meter.id));
         Vec::from_iter(meters.map(|it| (it.meter.bands[0].rate, it.meter.bands[0].burst)))
     })
 }

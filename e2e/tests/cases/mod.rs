@@ -165,6 +165,7 @@ cases! {
     record::a_burst_a_stopped_controller_and_a_late_start_hide_no_pair,
     record::the_entries_of_a_pod_that_leaves_without_a_controller_are_deleted,
     record::a_pod_that_ends_leaves_no_entry_at_other_ports_of_its_node,
+    record::a_stream_without_an_entry_sends_few_bytes_to_the_controller,
     record::sweeps_are_folded_and_the_record_of_other_pods_stays_exact,
     restart::a_restart_reads_little_of_a_large_switch_and_still_finds_an_edit,
     examine::a_capture_copies_packets_and_leaves_nothing_behind,

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::process::Command;
+use weft_compiler::internal::{Kind, Note};
 use weft_fabric::pod::Pod;
 use weft_fabric::probe::{Family, Probe, who_answers};
 
@@ -175,6 +176,41 @@ pub(super) async fn a_burst_a_stopped_controller_and_a_late_start_hide_no_pair()
         let error = String::from_utf8_lossy(&output.stderr);
         ensure!(error.contains("the Service shop/db"), "{output:?}");
         Ok(())
+    })
+    .await
+}
+
+/// The kernel splits a large packet after the meter, and reports each segment.
+pub(super) async fn a_stream_without_an_entry_sends_few_bytes_to_the_controller() -> Result<()> {
+    lab::run(2, SHOP, async |lab: &mut Lab| {
+        let [web, desk, _] = &lab.pods(["shop/web", "shop/desk", "shop/db"]).await?;
+        settle(lab).await?;
+        lab.kill_weft()?;
+        let node = lab.fabric.node("n1").context("no node n1")?;
+        // This flow hides all notes, so the reports continue as they do until a revalidation.
+        let hide = format!("table={},priority=65535,actions=drop", Note::TABLE);
+        node.ofctl(&["add-flow", "%", &hide]).await?;
+        lab::flush_datapath(node).await?;
+
+        let began = Instant::now();
+        let [mut client, mut server] = open(desk, web, Family::Ipv4, 5432).await?;
+        let (sent, mut received) = (vec![0; 1 << 20], vec![0; 1 << 20]);
+        tokio::try_join!(client.write_all(&sent), server.read_exact(&mut received))?;
+        let meter = format!("meter={}", Kind::Ongoing.meter().context("no meter")?);
+        let stats = node.ofctl(&["meter-stats", "%", &meter]).await?;
+        let count = |name| {
+            let mut words = stats.split_whitespace();
+            let number = words.find_map(|word| word.strip_prefix(name)?.parse::<u64>().ok());
+            number.with_context(|| format!("no {name} in {stats}"))
+        };
+        let (all, dropped) = (count("byte_in_count:")?, count("byte_count:")?);
+        // The burst, and the meter's rate for as long as the stream took.
+        let most = 8_000 * (began.elapsed().as_secs() + 3);
+        ensure!(all >= 1 << 20 && all - dropped <= most, "{stats}");
+        lab.restart_weft()?;
+        await_kinds(&["desk > web tcp 5432 allowed"])
+            .await
+            .map(drop)
     })
     .await
 }

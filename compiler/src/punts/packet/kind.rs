@@ -96,57 +96,71 @@ kinds! {
 pub(crate) const ICMP_ERRORS: Meter = Meter {
     id: 1,
     rate: 100,
+    unit: Unit::Packets,
     meaning: "packets that cause an ICMP error: TTL expired, no route, too long",
 };
 /// Twice the rate of ICMP errors, because a client waits for the refusal.
 pub(crate) const REJECTS: Meter = Meter {
     id: 2,
     rate: 200,
+    unit: Unit::Packets,
     meaning: "packets that are refused with a TCP reset or an ICMP error",
 };
 pub(crate) const PROBES: Meter = Meter {
     id: 3,
     rate: 1000,
+    unit: Unit::Packets,
     meaning: "answers to health checks of endpoints, and to probes of the host",
 };
 pub(crate) const NEIGHBOURS: Meter = Meter {
     id: 4,
     rate: 100,
+    unit: Unit::Packets,
     meaning: "packets to neighbours that no port lists, as long as their MAC is not known; announcements of a held address by other machines",
 };
 pub(crate) const LOGS: Meter = Meter {
     id: 5,
     rate: 100,
+    unit: Unit::Packets,
     meaning: "packets that ACLs report in the log",
 };
 pub(crate) const CONNECTIONS: Meter = Meter {
     id: 6,
     rate: 100,
+    unit: Unit::Packets,
     meaning: "first packets of connections that no entry of the record counts",
 };
 const STALE_NEIGHBOURS: Meter = Meter {
     id: 7,
     rate: 100,
+    unit: Unit::Packets,
     meaning: "copies of packets to neighbours whose MAC has to be confirmed",
 };
 const NEIGHBOUR_REPLIES: Meter = Meter {
     id: 8,
     rate: 500,
+    unit: Unit::Packets,
     meaning: "copies of the ARP and ND replies of neighbours, for the packets that wait",
 };
 const VIRTUAL_PARENTS: Meter = Meter {
     id: 9,
     rate: 100,
+    unit: Unit::Packets,
     meaning: "copies of the ARP and ND messages in which parents announce virtual addresses",
 };
 const RELAYED_BFD: Meter = Meter {
     id: 10,
     rate: 1000,
+    unit: Unit::Packets,
     meaning: "BFD packets to and from IPv6 next hops",
 };
+/// Passes about 100 packets without data a second. It counts bits, because a stream has packets of
+/// up to 64 KB, which the kernel splits after the meter. Their segments would overflow the switch's
+/// queue to the controller, and delay the revalidation that ends the reports.
 const ONGOING: Meter = Meter {
     id: 11,
-    rate: 100,
+    rate: 64,
+    unit: Unit::Kilobits,
     meaning: "later packets of connections that the record lacks",
 };
 
@@ -232,10 +246,18 @@ pub const fn ofport_of_meter(id: u32) -> u16 {
 pub(crate) struct Meter {
     /// Its number, from 1 to 1,000.
     pub(crate) id: u32,
-    /// Packets per second. After a pause, as many may pass at once.
+    /// Units per second. After a pause, as many may pass at once.
     pub(crate) rate: u32,
+    pub(crate) unit: Unit,
     /// Description of its packets for the generated page about the pipeline.
     pub(crate) meaning: &'static str,
+}
+
+/// The unit of a meter's rate.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Unit {
+    Packets,
+    Kilobits,
 }
 
 /// The allowance that a session charges for a packet. It drops packets above the allowance.
@@ -294,12 +316,14 @@ impl Kind {
     }
 
     /// Returns the most packets that its meter passes in a second: the rate and the burst. 0 if it
-    /// has no fixed meter.
+    /// has no fixed meter that counts packets.
     #[must_use]
     pub const fn most_per_second(self) -> usize {
         match self.row().0 {
-            Some(meter) => (meter.rate as usize).saturating_mul(2),
-            None => 0,
+            Some(meter) if matches!(meter.unit, Unit::Packets) => {
+                (meter.rate as usize).saturating_mul(2)
+            }
+            _ => 0,
         }
     }
 
