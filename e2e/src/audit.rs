@@ -296,7 +296,7 @@ fn unexpected_of(node: &Node) -> Vec<String> {
         line.contains(UNRECORDED_FLOW) && log.contains(LATE_PACKET)
             || is_from_removed_port(line, &log)
     };
-    let lines = log.lines().filter(is_bad);
+    let lines = log.lines().filter(is_bad).map(without_handler);
     let lines = lines.filter(|line| !is_expected(line) && !is_explained(line));
     lines
         .map(|line| format!("{}: {line}", node.name()))
@@ -366,7 +366,6 @@ fn is_expected(line: &str) -> bool {
     is_about_the_machine
         || is_summary
         || is_about_removed_veth(line)
-        || is_about_packet_for_closed_session(line)
         || EXPECTED.iter().any(|text| line.contains(text))
 }
 
@@ -384,12 +383,15 @@ fn is_about_removed_veth(line: &str) -> bool {
         })
 }
 
-/// Returns whether a handler of the kernel's upcalls has sent a packet to a controller that has
-/// just ended. If the main thread notices the end first, the line has no thread's name.
-fn is_about_packet_for_closed_session(line: &str) -> bool {
-    line.contains("|rconn(handler")
-        && line.contains("|WARN|br-int<->unix#")
-        && line.ends_with("connection dropped (Broken pipe)")
+/// Removes the thread's name from the line about a packet for a controller that has just ended.
+/// It is chance whether the main thread, which has no name, or a handler of upcalls notices that.
+fn without_handler(line: &str) -> String {
+    let parts = line.split_once("|rconn(handler");
+    let parts = parts.and_then(|(time, rest)| Some((time, rest.split_once(')')?.1)));
+    match parts.filter(|_| line.ends_with("connection dropped (Broken pipe)")) {
+        Some((time, message)) => format!("{time}|rconn{message}"),
+        None => line.to_owned(),
+    }
 }
 
 /// Returns whether a line is about a packet from a port whose removal the log has. A bridge with
@@ -602,6 +604,13 @@ mod tests {
     }
 
     #[test]
+    fn a_case_that_ends_remote_sessions_need_not_know_which_thread_notices_that() {
+        let message = "WARN|br-int<->tcp:192.0.2.1:6653: connection dropped (Broken pipe)";
+        let line = without_handler(&format!("now|00007|rconn(handler1)|{message}"));
+        assert_eq!(line, format!("now|00007|rconn|{message}"));
+    }
+
+    #[test]
     fn a_handler_may_only_find_a_local_session_closed() {
         for (message, expected) in [
             ("unix#0: connection dropped (Broken pipe)", true),
@@ -612,7 +621,7 @@ mod tests {
             ),
         ] {
             let line = format!("now|00007|rconn(handler1)|WARN|br-int<->{message}");
-            assert_eq!(is_expected(&line), expected, "{line}");
+            assert_eq!(is_expected(&without_handler(&line)), expected, "{line}");
         }
     }
 
