@@ -86,6 +86,7 @@ async fn play(sites: &[Site<'_>; 2], seed: u64, counts: &mut Counts) -> Result<O
         let commands = rows::change(&written, &wanted);
         try_join_all(sites.iter().map(|it| it.write(&commands))).await?;
         sites[1].forget_neighbours().await?;
+        sites[1].forget_places().await?;
         sites.iter().try_for_each(|it| it.route(&cloud))?;
         written = wanted;
         let mut differences = compare(sites, &cloud, cloud.probes(&mut dice), counts).await;

@@ -87,6 +87,17 @@ impl<'a> Site<'a> {
             .map(drop)
     }
 
+    /// Makes the bridges of OVN's physical network forget their MACs. A distributed router of OVN
+    /// never sends from its own MAC, so it cannot correct what they have learned of an earlier one.
+    pub(super) async fn forget_places(&self) -> Result<()> {
+        for node in self.nodes {
+            node.appctl("fdb/flush", &["br-eth1"]).await?;
+        }
+        let flush = "-n underlay link set ovn type bridge fdb_flush";
+        let words = Vec::from_iter(flush.split(' '));
+        self.nodes[0].run("ip", &words).await.map(drop)
+    }
+
     /// Makes OVN's daemons compute all flows again, and waits until the nodes have them.
     pub(super) async fn recompute(&self) -> Result<()> {
         ovn::appctl(&self.nodes[0], "ovn-northd", "inc-engine/recompute").await?;
