@@ -477,6 +477,46 @@ pub(super) async fn a_machine_on_the_physical_network_gets_its_lease_from_either
     .await
 }
 
+/// Neither candidate has a pod of the switch that lists the load balancer.
+pub(super) async fn the_holder_of_a_router_without_a_gateway_port_balances_for_physical_machines()
+-> Result<()> {
+    lab::run(3, "", async |lab| {
+        let segment = Segment::build(lab).await?;
+        let interval = lab::watch_interval();
+        let rows = [
+            "ls-add inner\nls-add outer\nlr-add r\n",
+            &joined("r", "inner", "0a:00:00:00:02:01", "10.83.0.1/24 fd83::1/64"),
+            &joined("r", "outer", "0a:00:00:00:02:02", "10.81.0.1/24 fd81::1/64"),
+            &pod("inner", "a", "n3", "0a:00:00:00:83:02 10.83.0.2 fd83::2"),
+            &format!(
+                "lsp-add outer ln\nlsp-set-type ln localnet\nlsp-set-addresses ln unknown\n\
+                 lsp-set-options ln network_name=physnet1\n\
+                 set Logical_Router_Port r-outer external_ids:weft-watch-interval={interval}\n\
+                 lb-add web 10.83.0.80:80 10.83.0.2:{PORT}\n\
+                 lb-add web [fd83::80]:80 [fd83::2]:{PORT}\nls-lb-add outer web\n"
+            ),
+        ];
+        lab.nbctl(&rows.concat()).await?;
+        let [a] = &lab.pods(["hand/a"]).await?;
+        let _witness = Witness::start(a.netns(), "a", PORT)?;
+        let host = lab.fabric.nodes()[2].clone();
+        let routes = "ip route add 10.83.0.0/24 via 10.81.0.1; ip route add fd83::/64 via fd81::1";
+        sh(host.netns(), routes)?;
+        let (to, own) = (["10.83.0.80", "fd83::80"], ["10.81.0.50", "fd81::50"]);
+        for dead in ["n1", "n2"] {
+            all_watches_are_up(lab).await?;
+            set_dead(lab, dead, true).await?;
+            let seen = is_seen(host.netns(), Over::Tcp, (ips(to), 80), ips(own));
+            seen.await.with_context(|| format!("without {dead}"))?;
+            set_dead(lab, dead, false).await?;
+        }
+        lab.nbctl("lb-del web").await?;
+        without(lab, &["inner", "outer"], &["r"]).await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
 async fn has_status(lab: &Lab, wanted: &str) -> Result<()> {
     eventually(async || {
         let status = lab

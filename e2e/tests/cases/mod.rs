@@ -370,6 +370,7 @@ cases! {
     gateways::bfd_over_ipv6_keeps_its_route_across_a_restart,
     gateways::bfd_watches_a_next_hop_at_its_link_local_address,
     gateways::a_machine_on_the_physical_network_gets_its_lease_from_either_node,
+    gateways::the_holder_of_a_router_without_a_gateway_port_balances_for_physical_machines,
     gateways::routers_on_one_physical_network_reach_each_others_addresses,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address.datapath(),
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,

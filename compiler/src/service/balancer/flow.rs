@@ -17,7 +17,8 @@
 //!
 //! This file has the flows of switches, sets and ports. [`address`] has those of a virtual address.
 //!
-//! Must not: give a node flows of a set that none of its ports has.
+//! Must not: give a node flows of a set that none of its ports has, unless it is one of
+//! [`row::further_nodes`].
 
 mod address;
 mod affinity;
@@ -62,8 +63,21 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     };
     let name = datapath_name(reader, switch);
     draft.own("Logical_Switch", switch, &name);
-    let scope = Scope::on(NodeSet::Switch(switch));
-    let mut add = draft.flows(Datapath::switch(switch), &scope);
+    let further = row::further_nodes(reader, switch).into_iter();
+    let scopes = [Scope::on(NodeSet::Switch(switch))].into_iter();
+    for scope in scopes.chain(further.map(Scope::At)) {
+        mark_packets(reader, draft, (switch, number), &scope);
+    }
+}
+
+/// Adds the flows of [`compile_switch`] for some nodes. `number` is that of the switch's set.
+fn mark_packets(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (switch, number): (Uuid, u32),
+    scope: &Scope,
+) {
+    let mut add = draft.flows(Datapath::switch(switch), scope);
     // Packets from a router are in transit. A router's port has no conntrack zone.
     for router_port in reader.members(cell::RouterPortsOn(switch)) {
         let router_port = reader.read(cell::ParsedRouterPort(router_port));

@@ -13,7 +13,7 @@
 //!
 //! Must not: ignore the valid parts of a row because another part is invalid.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -27,6 +27,8 @@ use weft_schema::service::Placement;
 
 use crate::cells::cell::{self, Contribution, Holder, Reader};
 use crate::diagnostic::Diagnostic;
+use crate::network::node::NodeName;
+use crate::network::topology::residence;
 use crate::output::compilation::unit::Unit;
 use crate::service::balancer::model::{
     Balancer, BalancerGroups, Protocol, Responder, Variant, Vip, VirtualAddress, set_of_row,
@@ -48,7 +50,9 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
     let Some(set) = reader.read(cell::BalancerSetOf(switch)).copied() else {
         return;
     };
-    for node in reader.members(cell::NodesOfSwitch(switch)) {
+    let mut nodes = reader.members(cell::NodesOfSwitch(switch));
+    nodes.extend(further_nodes(reader, switch));
+    for node in nodes {
         reader.put(cell::NodesOfSet(set), node);
     }
     reader.demand(cell::SetNodes(set));
@@ -65,6 +69,25 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
             reader.put(cell::RoutersOfSet(set), router);
         }
     }
+}
+
+/// Returns the nodes that balance for a switch although they have no port of it: the candidates of
+/// its routers without a gateway port. Machines on its physical network send their requests there,
+/// and such a router cannot balance them itself.
+pub(super) fn further_nodes(reader: &mut Reader<'_>, switch: Uuid) -> BTreeSet<NodeName> {
+    let mut nodes = BTreeSet::new();
+    if reader.is_empty(cell::LocalnetsOf(switch)) {
+        return nodes;
+    }
+    for port in reader.members(cell::RouterPortsOn(switch)) {
+        let router = reader.read(cell::RouterPort(port)).map(|port| port.router);
+        let candidates = router.and_then(|router| residence::split(reader, router));
+        if let Some(chosen) = candidates.filter(|it| !it.is_listed) {
+            nodes.extend(chosen.nodes.iter().cloned());
+        }
+    }
+    nodes.retain(|node| !reader.contains(cell::NodesOfSwitch(switch), node.clone()));
+    nodes
 }
 
 /// Adds the nodes of a set to those of all sets.
