@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
-use tokio::{process::Child, task::JoinSet};
+use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
 use weft_e2e::internal::Dnsmasq;
 use weft_fabric::kubelet::{Pods, running};
 use weft_fabric::{fabric::FabricConfig, patience::scaled, pod::Pod};
@@ -217,7 +218,9 @@ impl Player<'_> {
         };
         let pods = lab.kubelet.wait(scaled(PATIENCE), are_all).await?;
         // This wait is cheaper than that of the audit, which compiles again and again.
-        lab.nbctl_with(&["--wait=hv"], "sync").await?;
+        if let Err(error) = lab.nbctl_with(&["--wait=hv"], "sync").await {
+            return Err(error.context(progress(lab).await));
+        }
         policies::settle(lab).await?;
         // The revalidation that has just ended may have begun before the last change of flows.
         for node in lab.fabric.nodes() {
@@ -278,6 +281,19 @@ impl Player<'_> {
         }
         Ok(())
     }
+}
+
+/// Describes how far a change has come, for the error of a wait that has not ended.
+async fn progress(lab: &Lab) -> String {
+    let numbers = lab.nbctl("--columns=nb_cfg,sb_cfg,hv_cfg list NB_Global");
+    let mut text = numbers.await.unwrap_or_else(|error| format!("{error:#}\n"));
+    for command in ["status", "nodes"] {
+        text += &match Command::from(lab::weft(&[command])).output().await {
+            Ok(it) => String::from_utf8_lossy(&[it.stdout, it.stderr].concat()).into_owned(),
+            Err(error) => format!("weft {command}: {error}\n"),
+        };
+    }
+    text
 }
 
 const PLAYED: &str = "steps played: ";
