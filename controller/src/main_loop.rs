@@ -233,6 +233,8 @@ struct Main {
     current: Status,
     /// Follows the loop's events, and answers queries from them.
     observer: Observer,
+    /// Time from which a tally may start traces of denials again.
+    traces_resume: Instant,
     /// Queries that need the compiler, and wait for the end of a compilation.
     waiting: Vec<Request>,
     /// Nodes with a status that may differ from the published one.
@@ -294,6 +296,7 @@ impl Main {
             status,
             current: Status::default(),
             observer: Observer::default(),
+            traces_resume: Instant::now(),
             waiting: Vec::new(),
             touched: BTreeSet::new(),
             others: config.others.as_ref().map(|others| others.own.clone()),

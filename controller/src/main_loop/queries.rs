@@ -52,7 +52,8 @@ impl Main {
         let answering = tokio::task::spawn_blocking(move || {
             let answer = || {
                 if let Some(compiler) = compiler.as_deref_mut() {
-                    find_rules(&mut observer, Some(&query), compiler, now().epoch_ms);
+                    let (now_ms, slice) = (now().epoch_ms, super::record::slice());
+                    find_rules(&mut observer, Some(&query), compiler, now_ms, slice);
                 }
                 facts_of(&observer, &query, compiler.as_deref_mut(), now().epoch_ms)
             };

@@ -35,17 +35,18 @@ pub fn requested(observer: &mut Observer, port: (&NodeName, Ofport), report: &Re
 }
 
 /// Finds the rules of new denials, and those that the answer to a query needs. The compiler must
-/// have compiled all inputs.
+/// have compiled all inputs. Once `has_time` returns false, further denials wait for the next call.
 pub fn find_rules(
     observer: &mut Observer,
     query: Option<&Query>,
     compiler: &mut Compiler,
     now_ms: u64,
+    has_time: impl FnMut() -> bool,
 ) {
     let Observer {
         record, directory, ..
     } = observer;
-    record.trace_denials(directory, compiler, now_ms);
+    record.trace_denials(directory, compiler, now_ms, has_time);
     record.judge_counted(directory, now_ms);
     if let Some(Query::Connections(selection)) = query {
         if selection.detail != Detail::Namespaces {

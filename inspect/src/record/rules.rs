@@ -57,16 +57,19 @@ impl Rules {
 
 impl Record {
     /// Traces the lines with denials that wait for their policy, as far as the limit allows.
+    /// `has_time` is asked before each trace.
     pub(crate) fn trace_denials(
         &mut self,
         directory: &Directory,
         compiler: &mut Compiler,
         now_ms: u64,
+        mut has_time: impl FnMut() -> bool,
     ) {
         if self.rules.spent.0 != now_ms / 1000 {
             self.rules.spent = (now_ms / 1000, 0);
         }
         while self.rules.spent.1 < PER_SECOND
+            && has_time()
             && let Some((key, (subject, count))) = self.denials.next()
         {
             self.rules.spent.1 += 1;

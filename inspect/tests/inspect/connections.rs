@@ -266,6 +266,24 @@ fn a_pod_that_calls_itself_through_a_service_is_not_denied_now() {
 }
 
 #[test]
+fn a_denial_without_time_for_its_trace_is_counted_later() {
+    let mut network = Network::new(BOTH);
+    network.policy("p", "drop", "tcp.dst == 1");
+    network.compile();
+    for (has_time, total) in [(false, None), (true, Some("2"))] {
+        network.has_time = has_time;
+        network.count("shop_db-0", DeniedAtReceiver, "10.0.1.10 10.0.1.20 1");
+        let series = denials(&network);
+        let found = series.iter().find(|it| it.contains("NetworkPolicy shop/p"));
+        assert_eq!(
+            found.and_then(|it| it.rsplit(' ').next()),
+            total,
+            "{series:?}"
+        );
+    }
+}
+
+#[test]
 fn one_namespace_gets_only_its_share_of_the_series_of_denials() {
     let mut network = Network::new(BOTH);
     for port in 1..=25 {

@@ -22,6 +22,8 @@ pub(crate) struct Network {
     pub(crate) observer: Observer,
     compiler: Compiler,
     pub(crate) now_ms: u64,
+    /// False if a tally leaves no time for traces.
+    pub(crate) has_time: bool,
     switches: BTreeMap<String, LogicalSwitch>,
     /// By name of the port.
     places: BTreeMap<String, (NodeName, Ofport)>,
@@ -36,6 +38,7 @@ impl Network {
             observer: Observer::default(),
             compiler: Compiler::new(Options::default()),
             now_ms: 3_600_000,
+            has_time: true,
             switches: BTreeMap::new(),
             places: BTreeMap::new(),
             inputs: Vec::new(),
@@ -302,13 +305,19 @@ impl Network {
             ..Tally::default()
         };
         tallied(&mut self.observer, &node.into(), &tally, self.now_ms);
-        find_rules(&mut self.observer, None, &mut self.compiler, self.now_ms);
+        find_rules(
+            &mut self.observer,
+            None,
+            &mut self.compiler,
+            self.now_ms,
+            || self.has_time,
+        );
     }
 
     /// Answers as a replica does, through JSON.
     pub(crate) fn ask(&mut self, query: &Query) -> Snapshot {
         let (observer, compiler) = (&mut self.observer, &mut self.compiler);
-        find_rules(observer, Some(query), compiler, self.now_ms);
+        find_rules(observer, Some(query), compiler, self.now_ms, || true);
         let snapshot = observer.answer(query, Some(compiler), self.now_ms);
         serde_json::from_value(serde_json::to_value(snapshot).unwrap()).unwrap()
     }
