@@ -80,8 +80,8 @@ pub mod internal {
             Outcome, Requested, RequestedKey, Rule, Selection, TraceArguments, Transport, Verdict,
         };
         pub use crate::observer::connections::{
-            changes, continue_from, expect_stored, find_rules, nodes_to_read, requested, resolved,
-            restore, stored, tallied,
+            changes, continue_from, expect_stored, find_rules, find_rules_while, nodes_to_read,
+            requested, resolved, restore, stored, tallied,
         };
         pub use crate::record::{Changes, Count, Tally};
     }

@@ -58,13 +58,7 @@ async fn serve(
         let (mut stream, _) = listener.accept().await?;
         if let Some(line) = BufReader::new(&mut stream).lines().next_line().await? {
             let query = serde_json::from_str(&line)?;
-            find_rules(
-                &mut observer.borrow_mut(),
-                Some(&query),
-                compiler,
-                0,
-                || true,
-            );
+            find_rules(&mut observer.borrow_mut(), Some(&query), compiler, 0);
             let snapshot = observer.borrow().answer(&query, Some(compiler), 0);
             let reply = serde_json::to_string(&snapshot)? + "\n";
             let _page_was_left = stream.write_all(reply.as_bytes()).await;

@@ -14,7 +14,7 @@ use weft_compiler::NodeName;
 use weft_compiler::internal::tunnel_fault;
 use weft_inspect::Query;
 use weft_inspect::exam::Exam;
-use weft_inspect::internal::connections::find_rules;
+use weft_inspect::internal::connections::find_rules_while;
 use weft_inspect::internal::{Facts, Fault, NodeFacts, facts_of, set_direct_paths};
 use weft_inspect::snapshot::Traffic;
 
@@ -53,7 +53,7 @@ impl Main {
             let answer = || {
                 if let Some(compiler) = compiler.as_deref_mut() {
                     let (now_ms, slice) = (now().epoch_ms, super::record::slice());
-                    find_rules(&mut observer, Some(&query), compiler, now_ms, slice);
+                    find_rules_while(&mut observer, Some(&query), compiler, now_ms, slice);
                 }
                 facts_of(&observer, &query, compiler.as_deref_mut(), now().epoch_ms)
             };

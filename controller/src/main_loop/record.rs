@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use weft_compiler::NodeName;
-use weft_inspect::internal::connections::{Selection, find_rules, nodes_to_read, tallied};
+use weft_inspect::internal::connections::{Selection, find_rules_while, nodes_to_read, tallied};
 
 use super::{Main, now};
 use crate::inspector::Reply;
@@ -24,7 +24,7 @@ impl Main {
             let began = Instant::now();
             let (is_due, mut slice) = (began >= self.traces_resume, slice());
             let has_time = || is_due && slice();
-            let find = || find_rules(&mut self.observer, None, compiler, now_ms, has_time);
+            let find = || find_rules_while(&mut self.observer, None, compiler, now_ms, has_time);
             if catch_unwind(AssertUnwindSafe(find)).is_err() {
                 tracing::error!("the trace of a denied connection panicked; please report this");
             }

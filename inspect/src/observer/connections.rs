@@ -35,8 +35,18 @@ pub fn requested(observer: &mut Observer, port: (&NodeName, Ofport), report: &Re
 }
 
 /// Finds the rules of new denials, and those that the answer to a query needs. The compiler must
-/// have compiled all inputs. Once `has_time` returns false, further denials wait for the next call.
+/// have compiled all inputs.
 pub fn find_rules(
+    observer: &mut Observer,
+    query: Option<&Query>,
+    compiler: &mut Compiler,
+    now_ms: u64,
+) {
+    find_rules_while(observer, query, compiler, now_ms, || true);
+}
+
+/// Like [`find_rules`]. Once `has_time` returns false, further denials wait for the next call.
+pub fn find_rules_while(
     observer: &mut Observer,
     query: Option<&Query>,
     compiler: &mut Compiler,

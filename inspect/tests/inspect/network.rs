@@ -9,7 +9,9 @@ use uuid::Uuid;
 use weft_compiler::internal::{Pattern, Point, Transport};
 use weft_compiler::{Binding, Compiler, Input, Node, NodeName, Ofport, Options};
 use weft_inspect::document::Layout;
-use weft_inspect::internal::connections::{Count, Selection, Tally, find_rules, tallied};
+use weft_inspect::internal::connections::{
+    Count, Selection, Tally, find_rules, find_rules_while, tallied,
+};
 use weft_inspect::{Answer, Observer, Query, Snapshot};
 use weft_schema::internal::WORKLOAD;
 use weft_schema::keys;
@@ -305,7 +307,7 @@ impl Network {
             ..Tally::default()
         };
         tallied(&mut self.observer, &node.into(), &tally, self.now_ms);
-        find_rules(
+        find_rules_while(
             &mut self.observer,
             None,
             &mut self.compiler,
@@ -317,7 +319,7 @@ impl Network {
     /// Answers as a replica does, through JSON.
     pub(crate) fn ask(&mut self, query: &Query) -> Snapshot {
         let (observer, compiler) = (&mut self.observer, &mut self.compiler);
-        find_rules(observer, Some(query), compiler, self.now_ms, || true);
+        find_rules(observer, Some(query), compiler, self.now_ms);
         let snapshot = observer.answer(query, Some(compiler), self.now_ms);
         serde_json::from_value(serde_json::to_value(snapshot).unwrap()).unwrap()
     }
