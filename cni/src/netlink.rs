@@ -27,25 +27,27 @@ impl Socket {
         Ok(Socket(socket))
     }
 
-    /// Sends a request, and passes the body of each answer to `take`. `header` is the family's own,
-    /// which each body begins with too.
+    /// Sends a request, and passes the body of each answer to `take`. `body` begins with the
+    /// family's own header, as each answer does.
     pub(crate) fn request(
         &self,
-        (kind, flags): (u16, u16),
-        (header, attributes): ([u8; 4], &[u8]),
-        mut take: impl FnMut(&[u8]),
+        command: (u16, u16),
+        body: ([u8; 4], &[u8]),
+        take: impl FnMut(&[u8]),
     ) -> io::Result<()> {
-        let length = u32::try_from(attributes.len().saturating_add(HEADER + 4))
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "netlink request too long"))?;
-        let mut message = Vec::from(length.to_ne_bytes());
-        message.extend(kind.to_ne_bytes());
-        message.extend((flags | REQUEST).to_ne_bytes());
-        // Sequence and port are not needed with one request at a time.
-        message.extend([0; 8]);
-        message.extend(header);
-        message.extend(attributes);
-        send(self.0.as_raw_fd(), &message, MsgFlags::empty())?;
+        self.send(&message(command, body)?)?;
+        self.receive(take)
+    }
 
+    /// Sends [`message`]s, which the kernel executes in one system call. Each needs a
+    /// [`Socket::receive`].
+    pub(crate) fn send(&self, messages: &[u8]) -> io::Result<()> {
+        send(self.0.as_raw_fd(), messages, MsgFlags::empty())?;
+        Ok(())
+    }
+
+    /// Returns the result of the oldest open request, and passes its answers to `take`.
+    pub(crate) fn receive(&self, mut take: impl FnMut(&[u8])) -> io::Result<()> {
         let mut buffer = vec![0; ANSWER_MAX];
         loop {
             let received = recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
@@ -62,6 +64,23 @@ impl Socket {
             }
         }
     }
+}
+
+/// Encodes a request.
+pub(crate) fn message(
+    (kind, flags): (u16, u16),
+    (header, attributes): ([u8; 4], &[u8]),
+) -> io::Result<Vec<u8>> {
+    let length = u32::try_from(attributes.len().saturating_add(HEADER + 4))
+        .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "netlink request too long"))?;
+    let mut message = Vec::from(length.to_ne_bytes());
+    message.extend(kind.to_ne_bytes());
+    message.extend((flags | REQUEST).to_ne_bytes());
+    // Sequence and port are not needed, because the kernel answers in order.
+    message.extend([0; 8]);
+    message.extend(header);
+    message.extend(attributes);
+    Ok(message)
 }
 
 /// Returns the type and the body of the first message, and the bytes of all later ones.

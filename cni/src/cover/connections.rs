@@ -14,6 +14,9 @@
 //! The entry in zone 0 keeps its masqueraded source. Source:
 //! `linux/netfilter/nfnetlink_conntrack.h`.
 //!
+//! The filters hold a packet for the pod only after the host has tracked it. So such a packet can
+//! create an entry in zone 0 at any time, with its sender as the client.
+//!
 //! Must not: run while the pod's packets flow.
 
 use std::io;
@@ -22,7 +25,7 @@ use std::net::{IpAddr, SocketAddr};
 use nix::sys::socket::SockProtocol;
 
 use crate::genetlink::{attribute, nested, parse};
-use crate::netlink::{ACK, CREATE, DUMP, Socket};
+use crate::netlink::{ACK, CREATE, DUMP, Socket, message};
 
 /// Moves the connections of a pod to the switch. `own` has the host's addresses, whose node ports
 /// stay with kube-proxy.
@@ -47,7 +50,7 @@ pub(super) fn to_switch(pod: &[IpAddr], zone: u16, own: &[IpAddr]) -> io::Result
                 to: old.endpoint,
                 ..old
             };
-            outcome = outcome.and(table.replace(&[old], &[in_port, in_host]));
+            outcome = outcome.and(table.put(&in_port).and_then(|()| table.put(&in_host)));
         } else {
             // The port sees a client's packets before their translation, and a server's after.
             let as_client = is_client.then_some((old.from, old.to));
@@ -65,8 +68,9 @@ pub(super) fn to_switch(pod: &[IpAddr], zone: u16, own: &[IpAddr]) -> io::Result
                     endpoint: to,
                     ..old
                 });
-            let copies = Vec::from_iter(copies);
-            outcome = outcome.and(table.replace(&copies, &copies));
+            for copy in copies {
+                outcome = outcome.and(table.put(&copy));
+            }
         }
     }
     outcome
@@ -86,10 +90,10 @@ pub(super) fn to_host(pod: &[IpAddr]) -> io::Result<()> {
             zone: 0,
             mark: in_host.map_or(0, |it| it.mark),
             seen_from: in_host.unwrap_or(in_port).seen_from,
+            endpoint: in_host.unwrap_or(in_port).endpoint,
             ..*in_port
         };
-        let old = Vec::from_iter([in_port].into_iter().chain(in_host).copied());
-        outcome = outcome.and(table.replace(&old, &[new]));
+        outcome = outcome.and(table.remove(in_port).and_then(|()| table.put(&new)));
     }
     outcome
 }
@@ -144,28 +148,27 @@ impl Entry {
         })
     }
 
-    /// Returns the attributes that name the entry.
-    fn name(&self) -> Vec<u8> {
+    /// Returns the attributes that name the entry of these packets, in either of its directions.
+    fn name(&self, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
         let mut all = Vec::new();
-        nested(
-            &mut all,
-            ORIGINAL,
-            &tuple(self.protocol, self.from, self.to),
-        );
+        nested(&mut all, ORIGINAL, &tuple(self.protocol, from, to));
         attribute(&mut all, ZONE, &self.zone.to_be_bytes());
         all
     }
 
+    fn message(&self, command: (u16, u16), attributes: &[u8]) -> io::Result<Vec<u8>> {
+        let family = if self.from.is_ipv4() { IPV4 } else { IPV6 };
+        message(command, ([family, 0, 0, 0], attributes))
+    }
+
     fn write(&self) -> Vec<u8> {
-        let mut all = self.name();
+        let mut all = self.name(self.from, self.to);
         // The kernel derives the real reply from the translations.
         nested(&mut all, REPLY, &tuple(self.protocol, self.to, self.from));
-        let sides = [
-            (SOURCE_NAT, self.from, self.seen_from),
-            (DESTINATION_NAT, self.to, self.endpoint),
-        ];
-        for (kind, _, new) in sides.into_iter().filter(|it| it.1 != it.2) {
-            nested(&mut all, kind, &translation(new));
+        // Always both ends. Otherwise the kernel avoids another entry by changing the source port.
+        if (self.from, self.to) != (self.seen_from, self.endpoint) {
+            nested(&mut all, SOURCE_NAT, &translation(self.seen_from));
+            nested(&mut all, DESTINATION_NAT, &translation(self.endpoint));
         }
         attribute(&mut all, STATUS, &(self.status & PROGRESS).to_be_bytes());
         attribute(&mut all, TIMEOUT, &self.seconds_left.max(1).to_be_bytes());
@@ -201,20 +204,43 @@ impl Table {
         Ok(entries)
     }
 
-    fn replace(&self, old: &[Entry], new: &[Entry]) -> io::Result<()> {
-        let send = |command, entry: &Entry, attributes: Vec<u8>| {
-            let family = if entry.from.is_ipv4() { IPV4 } else { IPV6 };
-            self.0
-                .request(command, ([family, 0, 0, 0], &attributes), |_| {})
+    fn remove(&self, entry: &Entry) -> io::Result<()> {
+        let name = entry.name(entry.from, entry.to);
+        self.0.send(&entry.message((DELETE, ACK), &name)?)?;
+        self.await_removal()
+    }
+
+    /// Creates an entry, in place of those that its packets belong to.
+    ///
+    /// The kernel cannot change a translation. One system call keeps the gap between both entries
+    /// short. If a reply creates its own entry in that gap, the next attempt replaces that one.
+    fn put(&self, entry: &Entry) -> io::Result<()> {
+        // With another source, the entry of the requests may be that of a second connection.
+        if entry.seen_from == entry.from {
+            self.remove(entry)?;
+        }
+        let replies = entry.name(entry.endpoint, entry.seen_from);
+        let mut both = entry.message((DELETE, ACK), &replies)?;
+        both.extend(entry.message((NEW, CREATE | ACK), &entry.write())?);
+        let attempt = || {
+            self.0.send(&both)?;
+            self.await_removal().and(self.0.receive(|_| {}))
         };
-        for entry in old {
-            match send((DELETE, ACK), entry, entry.name()) {
-                // It has expired meanwhile.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                outcome => outcome?,
+        for _ in 1..ATTEMPTS {
+            match attempt() {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                outcome => return outcome,
             }
         }
-        (new.iter()).try_for_each(|entry| send((NEW, CREATE | ACK), entry, entry.write()))
+        attempt()
+    }
+
+    /// Succeeds also if the entry did not exist.
+    fn await_removal(&self) -> io::Result<()> {
+        match self.0.receive(|_| {}) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            outcome => outcome,
+        }
     }
 }
 
@@ -281,6 +307,9 @@ fn octets(socket: SocketAddr) -> Vec<u8> {
 /// The mark of a connection that the switch has balanced, `ct_mark.natted`.
 const BALANCED: u32 = 1 << 1;
 
+/// Limit of the attempts to create one entry.
+const ATTEMPTS: u32 = 100;
+
 // Messages.
 const NEW: u16 = 0x100;
 const GET: u16 = 0x101;
@@ -306,3 +335,6 @@ const IPV4: u8 = 2;
 const IPV6: u8 = 10;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
+
+#[cfg(test)]
+mod tests;
