@@ -360,7 +360,6 @@ impl Session {
 
     /// Adds the actions that are due after any event.
     fn proceed(&mut self, now: Instant, mut effects: Vec<Effect>) -> Outcome {
-        self.connections.confirm(self.heard);
         self.keep_alive(now, &mut effects);
         self.advance(now, &mut effects);
         if self.is_up() {
@@ -687,6 +686,7 @@ impl Session {
 
     fn barrier(&mut self, xid: u32, effects: &mut Vec<Effect>) {
         self.answered = self.heard;
+        self.connections.confirm(xid);
         match std::mem::replace(&mut self.phase, Phase::Ready) {
             Phase::OptionsChanged { barrier } if barrier == xid => self.watch_and_read(effects),
             Phase::InFlight(bundle) if bundle.barrier == xid => {

@@ -18,8 +18,9 @@
 //! then, a packet could create a flushed connection again. So the flush follows a moment after the
 //! bundle, and is repeated later.
 //!
-//! A switch does not acknowledge a flush. So one counts as lost, and is sent again, if the switch
-//! falls silent at about the same time and then disconnects.
+//! A switch does not acknowledge a flush, so a barrier follows the last one. If the switch
+//! disconnects before it answers, the flush is sent again. Its other messages prove nothing: those
+//! from a time of partition arrive later.
 //!
 //! Each flush makes Open vSwitch search all connections of the node, so their rate is limited. If
 //! many translations of one kind end, one flush covers all connections of this kind. Most of these
@@ -52,8 +53,9 @@ pub(super) struct Connections {
     ending: Vec<CtFlush>,
     /// Translations that have ended, each with the schedule of its flushes.
     ended: FxHashMap<CtFlush, Ended>,
-    /// Flushes that were sent for the last time and may be lost, each with that time.
-    doubtful: Vec<(CtFlush, Instant)>,
+    /// Flushes that were sent for the last time and may be lost, each with the transaction ID of
+    /// its barrier.
+    doubtful: Vec<(CtFlush, u32)>,
     next_order: u64,
     /// Earliest time of the next flush.
     pause: Option<Instant>,
@@ -253,13 +255,14 @@ impl Connections {
         let due = self.ended.iter().filter(|(_, ended)| ended.at <= now);
         let mut due: Vec<_> = due.map(|(what, ended)| (*ended, what.clone())).collect();
         due.sort_unstable_by_key(|(ended, _)| ended.order);
-        let mut bytes = BytesMut::new();
+        let (mut bytes, mut barrier) = (BytesMut::new(), None);
         self.sent.clear();
         for (ended, what) in due.into_iter().take(BATCH) {
             match ended.is_last {
                 true => {
                     self.ended.remove(&what);
-                    self.doubtful.push((what.clone(), now));
+                    let barrier = barrier.get_or_insert_with(&mut take_xid);
+                    self.doubtful.push((what.clone(), *barrier));
                 }
                 false => {
                     let again = Ended {
@@ -276,13 +279,16 @@ impl Connections {
                 bytes.extend_from_slice(&encode(xid, Message::CtFlush(what)));
             }
         }
+        if let Some(xid) = barrier {
+            bytes.extend_from_slice(&encode(xid, Message::BarrierRequest));
+        }
         self.pause = Some(now + PAUSE);
         Some(bytes.freeze())
     }
 
-    /// Takes the time of the switch's last message. Flushes from well before it have arrived.
-    pub(super) fn confirm(&mut self, heard: Instant) {
-        self.doubtful.retain(|(_, sent)| heard < *sent + TRANSIT);
+    /// Handles the answer to a barrier. The flushes before it have arrived.
+    pub(super) fn confirm(&mut self, xid: u32) {
+        self.doubtful.retain(|(_, barrier)| *barrier != xid);
     }
 
     /// Schedules the flushes that may be lost for the next connection to the switch.
@@ -438,8 +444,6 @@ fn coalesce(ending: Vec<CtFlush>) -> Vec<CtFlush> {
 const REVALIDATION: Duration = Duration::from_millis(100);
 /// Maximum time for that, on a very busy switch.
 const REVALIDATION_MAX: Duration = Duration::from_secs(2);
-/// Longest time that a message to a switch and one from it take together on a working network.
-const TRANSIT: Duration = Duration::from_secs(1);
 /// Maximum number of endpoints of one address that are flushed separately.
 const MANY: usize = 128;
 /// Maximum number of flushes at once, and the pause after them.

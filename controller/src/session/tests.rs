@@ -466,8 +466,8 @@ fn a_zone_is_flushed_before_the_flows_of_its_port_and_again_if_the_switch_discon
 }
 
 #[test]
-fn an_address_is_flushed_again_only_if_the_switch_was_silent_until_it_disconnected() {
-    for (is_silent, expected) in [(true, 2), (false, 1)] {
+fn an_address_is_flushed_again_only_if_the_switch_has_disconnected_without_an_answer() {
+    for (is_cut_off, expected) in [(true, 2), (false, 1)] {
         let mut peer = Peer::ready();
         let mut flush = openflow_rs::CtFlush::default();
         (flush.zone, flush.original.source) = (Some(FLUSHED_ZONE), Some([10, 0, 0, 7].into()));
@@ -475,15 +475,21 @@ fn an_address_is_flushed_again_only_if_the_switch_was_silent_until_it_disconnect
             inherited: [flush].into_iter().collect(),
             ..Delivery::default()
         }));
-        match is_silent {
-            true => peer.now += Duration::from_secs(30),
-            false => peer.pass(Duration::from_secs(30)),
+        if is_cut_off {
+            peer.answers.clear();
         }
+        peer.answer();
+        // After a partition, the switch's own probe arrives just before it closes the connection.
+        peer.now += Duration::from_secs(10);
+        peer.event(Event::Received {
+            xid: 0,
+            message: Message::EchoRequest(Bytes::new()),
+        });
         peer.event(Event::Disconnected);
         peer.event(Event::Connected);
         peer.answer();
         let flushes = peer.steps.iter().filter(|it| *it == "Flush an address");
-        assert_eq!(flushes.count(), expected, "silent: {is_silent}");
+        assert_eq!(flushes.count(), expected, "cut off: {is_cut_off}");
     }
 }
 

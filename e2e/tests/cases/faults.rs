@@ -350,18 +350,7 @@ pub(super) async fn a_node_that_missed_many_changes_is_updated_by_one_bundle() -
         lab.nb.transact(by_hand::rows()).await?;
         let names = ["hand/x", "hand/y", "hand/z", "shop/a", "shop/b"];
         let [_, _, _, a, b] = lab.pods(names).await?;
-        for text in [
-            "switch disconnected; reconnecting",
-            "switch is not reachable; trying again",
-            "not connected",
-            // Lines about the interrupted connection.
-            "no response to inactivity probe",
-            "|rconn|WARN|",
-            "|reconnect|WARN|tcp:",
-            "|jsonrpc|WARN|tcp:",
-        ] {
-            lab.expect(text);
-        }
+        expect_a_partition(lab);
         let streams = lab::streams(&a, &b)?;
         lab.fabric.cut("n2", management::HOST)?;
         let cut = tokio::time::Instant::now();
@@ -397,6 +386,22 @@ pub(super) async fn a_node_that_missed_many_changes_is_updated_by_one_bundle() -
         lab.pods(["shop/a", "shop/b"]).await.map(drop)
     })
     .await
+}
+
+/// Allows the warnings about a node that is cut off from its controller.
+pub(super) fn expect_a_partition(lab: &mut lab::Lab) {
+    for text in [
+        "switch disconnected; reconnecting",
+        "switch is not reachable; trying again",
+        "not connected",
+        // Lines about the interrupted connection.
+        "no response to inactivity probe",
+        "|rconn|WARN|",
+        "|reconnect|WARN|tcp:",
+        "|jsonrpc|WARN|tcp:",
+    ] {
+        lab.expect(text);
+    }
 }
 
 pub(super) async fn a_change_that_a_switch_rejects_is_reported_and_all_others_are_applied()

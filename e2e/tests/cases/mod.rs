@@ -306,6 +306,7 @@ cases! {
     policy_connections::a_feed_from_a_server_stops_at_a_denial_and_continues_when_it_is_allowed_again.beside(POLICY_ONLY),
     policy_connections::policies_of_administrators_apply_to_a_pod_that_reaches_itself_through_a_service.beside(POLICY_ONLY),
     policy_connections::a_pod_does_not_inherit_the_connections_of_an_ended_pod_with_its_address.beside(POLICY_ONLY),
+    policy_connections::a_node_that_was_cut_off_forgets_the_connections_of_a_reused_address,
     domain_names::a_pod_reaches_the_addresses_of_its_names_from_the_first_packet_on,
     domain_names::an_open_connection_outlives_the_ttl_and_ends_with_its_rule.beside(POLICY_ONLY),
     domain_names::dns_and_known_addresses_work_without_a_controller_and_after_its_restart,

@@ -15,10 +15,13 @@ use tokio::{
 use weft_fabric::{patience::scaled, pod::Pod, probe::Family};
 
 use super::{
-    lab::{self, Lab, PATIENCE},
+    faults::expect_a_partition,
+    inspect::eventually,
+    lab::{self, Lab, PATIENCE, sh},
     policies::{SHOP, settle},
     policy_changes::connect,
     policy_model::forget_cached_flows,
+    programs::Setting,
 };
 
 pub(super) async fn a_feed_from_a_server_stops_at_a_denial_and_continues_when_it_is_allowed_again()
@@ -146,6 +149,40 @@ pub(super) async fn a_pod_does_not_inherit_the_connections_of_an_ended_pod_with_
             receive(server, PATIENCE).await.context("no request")?;
         }
         must_arrive(&feeds, true).await
+    })
+    .await
+}
+
+pub(super) async fn a_node_that_was_cut_off_forgets_the_connections_of_a_reused_address()
+-> anyhow::Result<()> {
+    // Without a Service, because a change of its endpoints would flush the connections too.
+    let shop = [SHOP, CLOSED, FROM_ANY, TO_ANY].join("---");
+    lab::run_as(Setting::Remote, 2, &shop, async |lab: &mut Lab| {
+        expect_a_partition(lab);
+        let [a, b, _] = lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
+        let (server, addresses) = (bind(&b, PORT)?, b.addresses());
+        for address in &addresses {
+            Feed::subscribe(&a, SocketAddr::new(*address, PORT), &server).await?;
+        }
+        drop((server, b));
+
+        // In one direction only, so that the controller still hears the switch.
+        let cut = "add table inet cut; add chain inet cut input { type filter hook input priority 0; }; \
+                   add rule inet cut input tcp dport 6653 drop";
+        sh(a.node().netns(), &format!("nft '{cut}'"))?;
+        let asks = format!("annotations: {{weft.dev/addresses: {}}}", addresses[0]);
+        let shop = shop.replace("name: b,", &format!("name: heir, {asks},"));
+        lab.write("case", Some(&shop))?;
+        ensure!(lab.await_pod("shop/heir").await?.addresses() == addresses);
+        eventually(async || {
+            let logs = a.node().logs();
+            ensure!(logs.contains("|rconn|ERR|"), "the switch keeps its session");
+            Ok(())
+        })
+        .await?;
+        sh(a.node().netns(), "nft delete table inet cut")?;
+        lab.pods(["shop/a", "shop/heir", "shop/c"]).await?;
+        await_forgotten(&a, &addresses).await
     })
     .await
 }

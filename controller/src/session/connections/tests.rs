@@ -105,6 +105,7 @@ impl Switch {
             let (one, others) = rest.split_at(length);
             match Message::decode(one) {
                 Ok((_, Message::CtFlush(flush))) => sent.push(flush),
+                Ok((_, Message::BarrierRequest)) if others.is_empty() => {}
                 other => panic!("{other:?}"),
             }
             rest = others;
