@@ -181,6 +181,8 @@ pub(super) async fn a_node_that_was_cut_off_forgets_the_connections_of_a_reused_
         })
         .await?;
         sh(a.node().netns(), "nft delete table inet cut")?;
+        lab.await_log(&["openflow{node=n1}", "switch disconnected"])
+            .await?;
         lab.pods(["shop/a", "shop/heir", "shop/c"]).await?;
         await_forgotten(&a, &addresses).await
     })
