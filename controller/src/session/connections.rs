@@ -39,7 +39,7 @@ use weft_compiler::internal::{FlowLayer, GroupLayer};
 use weft_compiler::{CompiledFlow, CompiledGroup, Ofport};
 
 use super::ledger::{Change, Held, Ledger};
-use super::request::encode;
+use super::request::{self, encode};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -280,7 +280,7 @@ impl Connections {
             }
         }
         if let Some(xid) = barrier {
-            bytes.extend_from_slice(&encode(xid, Message::BarrierRequest));
+            bytes.extend_from_slice(&request::barrier(xid));
         }
         self.pause = Some(now + PAUSE);
         Some(bytes.freeze())
