@@ -495,6 +495,16 @@ fn a_server_has_a_limited_time_for_a_message_and_for_its_schema() {
 
 #[test]
 fn a_remembered_schema_is_taken_only_from_the_reply_to_the_pending_request() {
+    // In a process of its own, because other tests replace the one reply that a process remembers.
+    const ALONE: &str = "WEFT_TEST_IS_ALONE";
+    if std::env::var_os(ALONE).is_none() {
+        let mut alone = std::process::Command::new(std::env::current_exe().expect("a program"));
+        alone.arg("a_remembered_schema_is_taken").env(ALONE, "1");
+        let output = alone.output().expect("it starts");
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains(" 1 passed; 0 failed"), "{text}");
+        return;
+    }
     let reply = |id: u64| {
         let (id, result) = (json!(id), Ok(schema().to_json()));
         Message::Response { id, result }.to_text()
