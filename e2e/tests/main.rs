@@ -142,7 +142,8 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     );
     let last: Vec<&str> = stderr.lines().rev().take(SUMMARY_LINES).collect();
     let last: Vec<&str> = last.into_iter().rev().collect();
-    let failure = format!("{}: {reason}; last lines:\n{}", case.name, last.join("\n"));
+    // The name comes last, because lines can be long.
+    let failure = format!("{}\n{name}: {reason}, after these lines", last.join("\n"));
     if let Ok(mut failures) = FAILURES.lock() {
         failures.push(failure);
     }

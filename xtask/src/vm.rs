@@ -116,7 +116,7 @@ pub(crate) fn run(
     let begin = Instant::now();
     let machines = prepare(root, settings.engine(root)?, programs, commands)?;
     let time = Duration::from_secs(settings.minutes.saturating_mul(60));
-    let outcomes: Vec<Result<u8>> = thread::scope(|scope| {
+    let outcomes: Vec<Result<()>> = thread::scope(|scope| {
         let running: Vec<_> = machines
             .iter()
             .map(|machine| scope.spawn(|| machine.run(time)))
@@ -131,11 +131,7 @@ pub(crate) fn run(
         begin.elapsed().as_secs_f64() / 60.0
     );
     for (number, outcome) in (1..).zip(outcomes) {
-        let status = outcome.with_context(|| format!("machine {number}"))?;
-        ensure!(
-            status == 0,
-            "the command in machine {number} ended with {status}: see its output above"
-        );
+        outcome.with_context(|| format!("machine {number}"))?;
     }
     Ok(())
 }

@@ -8,6 +8,7 @@
 //! Must not: outlive this program. `setpriv --pdeathsig` ends it even after `kill -9`.
 
 use std::{
+    collections::VecDeque,
     fmt, fs,
     fs::OpenOptions,
     io::{self, BufRead, BufReader, Write},
@@ -153,20 +154,31 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Boots, prints the commands' output, and returns their exit status.
-    pub(super) fn run(&self, time: Duration) -> Result<u8> {
+    /// Boots, and prints the commands' output. Fails if they do.
+    pub(super) fn run(&self, time: Duration) -> Result<()> {
         let deadline = Instant::now() + time;
         let mut running = self.start()?;
+        let mut last = VecDeque::new();
         loop {
             match running.next_line(deadline) {
                 Output::Line(line) if line == guest::READY => {}
                 Output::Line(line) => match line.strip_prefix(guest::STATUS) {
-                    Some(status) => {
-                        return status
-                            .parse()
-                            .with_context(|| format!("the machine's last line is {line:?}"));
+                    Some("0") => return Ok(()),
+                    Some(status) if self.label.is_empty() => {
+                        bail!("the command ended with {status}: see its output above")
                     }
-                    None => writeln!(io::stdout(), "{}{line}", self.label)?,
+                    // The lines of other machines follow, and a long log may be cut.
+                    Some(status) => bail!(
+                        "the command ended with {status}; its last lines:\n{}",
+                        Vec::from(last).join("\n")
+                    ),
+                    None => {
+                        writeln!(io::stdout(), "{}{line}", self.label)?;
+                        if last.len() == OUTPUT_TAIL {
+                            last.pop_front();
+                        }
+                        last.push_back(line);
+                    }
                 },
                 Output::Timeout => bail!(
                     "the machine was not done after {} minutes; its console ended with:\n{}",
@@ -330,6 +342,8 @@ fn lines_of(output: ChildStdout) -> Result<Receiver<String>> {
 const KVM_BOOT_TIME: Duration = Duration::from_secs(20);
 const MEMORY: &str = "3G";
 const CONSOLE_TAIL: usize = 40;
+/// Enough for the summary of one failed case.
+const OUTPUT_TAIL: usize = 18;
 /// The kernel's command line. A panic ends the machine at once. No clock source is set: on a busy
 /// host the kernel calibrates an emulated processor's time stamp counter wrongly, and a clock based
 /// on it runs several times too fast.
