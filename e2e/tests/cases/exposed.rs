@@ -29,6 +29,7 @@ use super::{
     host::{Hosts, must_see, outside_of, restart_switch, set_up_with, underlay},
     lab::{self, Lab, PATIENCE, address, manifests},
     packet::{contains, parse_opening},
+    policy_changes::{self, QUIET, connect_to},
     programs::Setting,
     refusal::is_refused,
     services::{echo, exchange},
@@ -584,6 +585,13 @@ pub(super) async fn an_administrators_policy_closes_a_pods_own_host_and_the_host
         for (to, family) in to_host.into_iter().zip(Family::ALL) {
             must_see(a.netns(), to, ("n1", address(&a, family)?)).await?;
         }
+        let mut open = Vec::new();
+        for address in own {
+            let to = SocketAddr::new(address, PORT + 1);
+            let (mut client, mut server) = connect_to(&a, n1.netns(), to).await?;
+            policy_changes::exchange(&mut client, &mut server, PATIENCE).await?;
+            open.push((to, client, server));
+        }
         let [own4, own6] = own;
         let policy = format!("{NO_HOSTS}    to: [{{networks: [{own4}/32, \"{own6}/128\"]}}]\n");
         lab.write("policies", Some(&policy))?;
@@ -598,6 +606,10 @@ pub(super) async fn an_administrators_policy_closes_a_pods_own_host_and_the_host
             }
             let direct = SocketAddr::new(address(&a, family)?, PORT);
             must_see(n1.netns(), direct, ("a", hosts.join(1, family))).await?;
+        }
+        for (to, client, server) in &mut open {
+            let outcome = policy_changes::exchange(client, server, QUIET).await;
+            ensure!(outcome.is_err(), "the older connection to {to} continues");
         }
         lab.write("policies", None)
     })

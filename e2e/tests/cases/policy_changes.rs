@@ -13,6 +13,7 @@ use tokio::{
     net::{TcpListener, TcpSocket, TcpStream},
     time::{MissedTickBehavior, interval, timeout},
 };
+use weft_cni::netns::Netns;
 use weft_e2e::steady::Steady;
 use weft_fabric::{
     patience::scaled,
@@ -150,21 +151,28 @@ pub(super) async fn connect(
     family: Family,
 ) -> anyhow::Result<(TcpStream, TcpStream)> {
     let target = SocketAddr::new(lab::address(server, family)?, 7000);
-    let listener = server
-        .netns()
-        .run(move || std::net::TcpListener::bind(target))??;
+    connect_to(client, server.netns(), target).await
+}
+
+/// Like [`connect`], with a server that need not be a pod.
+pub(super) async fn connect_to(
+    client: &Pod,
+    server: &Netns,
+    target: SocketAddr,
+) -> anyhow::Result<(TcpStream, TcpStream)> {
+    let listener = server.run(move || std::net::TcpListener::bind(target))??;
     listener.set_nonblocking(true)?;
     let listener = TcpListener::from_std(listener)?;
-    let socket = client.netns().run(match family {
-        Family::Ipv4 => TcpSocket::new_v4,
-        Family::Ipv6 => TcpSocket::new_v6,
+    let socket = client.netns().run(match target {
+        SocketAddr::V4(_) => TcpSocket::new_v4,
+        SocketAddr::V6(_) => TcpSocket::new_v6,
     })??;
     let (client, (server, _)) = tokio::try_join!(socket.connect(target), listener.accept())?;
     Ok((client, server))
 }
 
 /// Sends a byte to the server, and one back.
-async fn exchange(
+pub(super) async fn exchange(
     client: &mut TcpStream,
     server: &mut TcpStream,
     patience: Duration,
@@ -177,7 +185,7 @@ async fn exchange(
 }
 
 /// Time after which no answer is expected any more.
-const QUIET: Duration = Duration::from_secs(1);
+pub(super) const QUIET: Duration = Duration::from_secs(1);
 
 const ALLOW: &str = "to-lport 1001 0 allow-related outport == @db && tcp.dst == 7000";
 const DENY: &str = "to-lport 1000 0 drop outport == @db && ip";
