@@ -216,8 +216,9 @@ pub(in crate::cases) async fn installing_and_removing_keep_open_connections_and_
             for node in &nodes {
                 node.appctl("dpctl/ct-disable-tcp-seq-chk", &[]).await?;
             }
-            // Frames in the queue of a bandwidth limit fill the switch's socket.
+            // Frames in the queue of a bandwidth limit fill the socket that all ports share.
             lab.expect("error sending Ethernet packet on weft");
+            lab.expect("error sending Ethernet packet on eth0: Resource temporarily unavailable");
         }
         open.during(install(lab)).await.context("installation")?;
         are_denied(&[(c.netns(), b.addresses, 80), (a.netns(), c.addresses, 80)]).await?;
