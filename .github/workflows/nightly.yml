@@ -36,4 +36,5 @@ jobs:
           version=${KIND_NODE_IMAGE#*:}
           curl -fsSL "https://dl.k8s.io/$version/kubernetes-test-linux-amd64.tar.gz" | sudo tar -xz -C /usr/local/bin --strip-components=3 kubernetes/test/bin/e2e.test kubernetes/test/bin/ginkgo
           sudo modprobe sctp
+      - run: sudo modprobe br_netfilter
       - run: make nightly STEPS=${{ matrix.step }}

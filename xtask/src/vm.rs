@@ -179,7 +179,12 @@ fn prepare(
         Engine::Qemu(accelerator) => {
             let kernel = kernel::fetch(root, &folder)?;
             println!("-- Linux {} on {accelerator}", kernel.release);
-            let common = initramfs::build(&kernel.files_of(guest::MODULES)?)?;
+            let mut modules = guest::MODULES.to_vec();
+            // It would slow down the underlay of a measurement, which is a bridge.
+            if accelerator != Accelerator::Counting {
+                modules.push(guest::BRIDGE_FILTER);
+            }
+            let common = initramfs::build(&kernel.files_of(&modules)?)?;
             (kernel.image, Some(kernel.modules), common)
         }
         Engine::UserMode => {

@@ -331,6 +331,8 @@ fn sorted_files(folder: &Path) -> Result<Vec<PathBuf>> {
 
 /// Modules that read the host's files, and tun, which the kernel does not load on demand.
 pub(super) const MODULES: &[&str] = &["virtio_pci", "9pnet_virtio", "9p", "overlay", "tun"];
+/// The module that kube-proxy's rules need beside a bridge. It is not loaded on demand either.
+pub(super) const BRIDGE_FILTER: &str = "br_netfilter";
 /// Folder of the modules in the initramfs.
 pub(super) const MODULES_FOLDER: &str = "/modules";
 /// Path of the job in the initramfs.

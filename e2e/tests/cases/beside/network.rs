@@ -171,6 +171,11 @@ pub(super) fn results(node: &Node) -> PathBuf {
 /// Lets the hosts balance the Service with this number to an endpoint, and its node port 30000 +
 /// number.
 pub(super) fn proxy(lab: &Lab, number: u8, endpoint: [IpAddr; 2]) -> Result<()> {
+    // A case does not load it, because it also changes the bridges outside the sandbox.
+    ensure!(
+        fs::exists("/proc/sys/net/bridge")?,
+        "replies to Services cannot be translated on a bridge; run modprobe br_netfilter"
+    );
     let mut rules = String::new();
     for (family, (address, to)) in ["ip", "ip6"]
         .iter()
