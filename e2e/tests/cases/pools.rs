@@ -95,6 +95,8 @@ pub(super) async fn a_silent_machine_with_the_address_of_a_service_is_reported()
         }
         set_up_host(&lab.fabric.nodes()[0], POOLS).await?;
         let pools = format!("--load-balancer-pool={POOLS}");
+        // A controller without the pools would warn about the Service.
+        lab.kill_weft()?;
         lab.programs.set_controller_options(&[&pools]);
         lab.write(
             "web",

@@ -60,8 +60,11 @@ pub(in crate::cases) async fn ciliums_entities_hold_beside_another_network_and_h
 
 pub(in crate::cases) async fn policies_of_the_cluster_and_domain_names_hold_beside_another_network()
 -> Result<()> {
-    network::run(&PODS, &(shop() + OF_CLUSTER), async |lab| {
+    network::run(&PODS, &shop(), async |lab| {
+        // A controller without the option would warn about the domain names.
+        lab.kill_weft()?;
         (lab.programs).set_controller_options(&["--dns-service=shop/dns"]);
+        lab.write("cluster", Some(OF_CLUSTER))?;
         lab.restart_weft()?;
         install(lab).await?;
         let [a, b, c, d, _e, f] = &start_all(lab).await?;
