@@ -500,8 +500,7 @@ impl Session {
             self.groups.want(&id, group);
         }
         if let Some(layers) = delivery.layers {
-            self.markers.have_flows_changed |= self.flows.want_layers(&layers.flows);
-            self.markers.have_groups_changed |= self.groups.want_layers(&layers.groups);
+            (self.markers).want_layers(&layers, &mut self.flows, &mut self.groups);
         }
         if delivery.has_turn {
             self.grant_turn();

@@ -11,13 +11,15 @@
 //!
 //! Invariant: a switch that has refused something on this connection keeps no markers.
 
+mod hidden;
+
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Buf as _, BufMut as _};
 use openflow_rs::{Action, EncodedKey, Flow, Match};
-use weft_compiler::internal::{Digest, Digested, Digests, MARKER_TABLE, PARTS};
+use weft_compiler::internal::{Digest, Digested, Digests, MARKER_TABLE, NodeLayers, PARTS};
 use weft_compiler::{CompiledFlow, CompiledGroup};
 
 use super::ledger::{ByKey, Keyed, Ledger};
@@ -31,7 +33,8 @@ type Parts = [Digest; PARTS_EACH];
 /// Keeps a session's desired markers up to date.
 #[derive(Debug)]
 pub(super) struct Markers {
-    /// The digests of the desired flows that are in no layer, without the markers.
+    /// The digests of the desired flows that are in no layer, less those of the layers' hidden
+    /// flows. The markers do not count.
     pub(super) own_flows: Digests,
     /// The same for groups.
     pub(super) own_groups: Digests,
@@ -68,6 +71,19 @@ impl Markers {
     pub(super) fn set_refused(&mut self, has_refused: bool) {
         self.have_flows_changed |= self.has_refused != has_refused;
         self.has_refused = has_refused;
+    }
+
+    /// Gives the ledgers their next layers.
+    pub(super) fn want_layers(
+        &mut self,
+        layers: &NodeLayers,
+        flows: &mut Ledger<CompiledFlow>,
+        groups: &mut Ledger<CompiledGroup>,
+    ) {
+        hidden::follow(&mut self.own_flows, flows.layers(), &layers.flows);
+        hidden::follow(&mut self.own_groups, groups.layers(), &layers.groups);
+        self.have_flows_changed |= flows.want_layers(&layers.flows);
+        self.have_groups_changed |= groups.want_layers(&layers.groups);
     }
 
     /// Returns the digests of the desired entries.
@@ -174,16 +190,14 @@ fn encode(number: u16, parts: &[Digest]) -> Flow {
     }
 }
 
-/// Adds the digests of a ledger's layers to those of its own entries.
+/// Adds the digests of a ledger's whole layers to `own`, which takes the hidden entries out.
 fn sum<V: Keyed + Digested>(own: &Digests, ledger: &Ledger<V>) -> [Digest; PARTS]
 where
     ByKey<V>: Borrow<V::Key>,
 {
     let mut parts = [Digest::default(); PARTS];
-    for (part, digest) in own
-        .iter()
-        .chain(ledger.layers().flat_map(|it| it.digests()))
-    {
+    let shared = ledger.layers().flat_map(|it| it.entries.digests().iter());
+    for (part, digest) in own.iter().chain(shared) {
         if let Some(total) = parts.get_mut(usize::from(part)) {
             *total = *total + digest;
         }

@@ -113,7 +113,8 @@ impl<K, V> SharedMap<K, V> {
     }
 
     /// Returns the digests of all values.
-    pub(super) fn digests(&self) -> &Digests {
+    #[must_use]
+    pub fn digests(&self) -> &Digests {
         &self.digests
     }
 
